@@ -6,6 +6,8 @@ export const SEPARATOR_LINE = /^sep=([,;|\t])(?:\r\n?|\n)/;
 
 export interface Cell {
   readonly text: string;
+  /** The text with the spaces at its edges. Absent if it has none. */
+  readonly untrimmed?: string;
   readonly line: number;
   readonly column: number;
 }
@@ -47,7 +49,9 @@ export function* csvRecords(
     }
     const whole = text.slice(at, cellEnd.lastIndex);
     const quoted = closing === -1 ? undefined : text.slice(opening + 1, closing);
-    cells.push({ text: (quoted?.replaceAll('""', '"') ?? plain).trim(), line, column });
+    const untrimmed = quoted?.replaceAll('""', '"') ?? plain;
+    const cell = { text: untrimmed.trim(), line, column };
+    cells.push(cell.text === untrimmed ? cell : { ...cell, untrimmed });
     if (quoted !== undefined || end !== separator) {
       for (const { index, 0: lineEnd } of whole.matchAll(/\r\n?|\n/g)) {
         line += 1;

@@ -42,6 +42,8 @@ interface Row extends Decision {
   /** For example `leave.csv:12`. */
   readonly place: string;
   readonly label: string;
+  /** The label as the cell has it, if it has spaces at its edges. */
+  readonly untrimmed?: string | undefined;
   /** In lower-case hex. */
   readonly id: string;
   /** Absent unless the row has a type that `--write-leave` writes. */
@@ -74,6 +76,8 @@ export class LeaveList {
   /** Maps the first form of a name to its rows. */
   readonly #rows = new Map<string, Row[]>();
   readonly #unused = new Set<Row>();
+  /** Maps a label with spaces at its edges to the place of a row that has it without an id. */
+  readonly #spacedLabels = new Map<string, string>();
   readonly #guessedNames: GuessedNames | undefined;
   /** Sentences about the file that people may not expect from a look at it. */
   readonly notes: readonly string[];
@@ -88,6 +92,7 @@ export class LeaveList {
     for (const row of rows) {
       addTo(this.#rows, row.label === '' ? `id ${row.id}` : (formsOfName(row.label)[0] ?? ''), row);
       this.#unused.add(row);
+      if (row.untrimmed !== undefined && row.id === '') this.#spacedLabels.set(row.untrimmed, row.place);
     }
   }
 
@@ -104,13 +109,21 @@ export class LeaveList {
 
   /**
    * An object must match the label, the id and the type, as far as a row has them. Throws `manifest-invalid` if a row
-   * with guessed letters could mean this object instead of another one.
+   * with guessed letters or with spaces around its label could mean this object instead of another one.
    */
   rowsFor(object: NamedObject): readonly NamingRow[] {
-    const doubt = this.#guessedNames?.doubtAbout(Buffer.from(object.label, 'hex').toString());
+    const label = Buffer.from(object.label, 'hex').toString();
+    const doubt = this.#guessedNames?.doubtAbout(label) ?? this.#doubtAboutSpaces(label);
     if (doubt) throw new KeyferryError('manifest-invalid', `${doubt}.`, { hint: 'Correct the list, then try again.' });
     const rows = this.#rowsNaming(object);
     return rows.length > 0 ? rows : underFormerNames(object).flatMap((name) => this.#rowsNaming(name));
+  }
+
+  #doubtAboutSpaces(label: string): string | undefined {
+    const place = this.#spacedLabels.get(label);
+    if (place === undefined) return undefined;
+    const [spaced, trimmed] = [label, label.trim()].map((text) => JSON.stringify(text));
+    return `${place}: the row may mean the object ${spaced}, but spaces at the edge of a cell do not count, so it names ${trimmed}; give the row the id of its object`;
   }
 
   #rowsNaming(object: NamedObject): readonly NamingRow[] {
@@ -193,5 +206,6 @@ function rowOf(
     if (why !== null) refuse(name, `the column ${name} is no decision: ${why}`);
   }
   const type = typeIn(cell('type').text);
-  return { place: `${file}:${line}`, label, id, type, by: cell('by').text, reason: cell('reason').text };
+  const untrimmed = cells[columns.label]?.untrimmed;
+  return { place: `${file}:${line}`, label, untrimmed, id, type, by: cell('by').text, reason: cell('reason').text };
 }

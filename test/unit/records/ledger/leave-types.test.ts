@@ -1,4 +1,4 @@
-/** The column `type` of the list `leave`, for objects that share a label and an id. */
+/** The columns `type` and `id` of the list `leave`, for objects whose names are alike. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -34,4 +34,14 @@ test.each([
   const list = readLeaveList(file);
   const covered = OBJECTS.filter((object) => list.find({ label: labelHex('web'), id: '01', ...object }));
   expect(covered.map(({ kind }) => kind)).toEqual(kinds);
+});
+
+test.each(['"pay "', 'pay '])('the label %j does not leave its twin without the space behind', (cell) => {
+  const file = join(folderOfTest(), 'leave.csv');
+  const find = (id: string, label: string, objectId: string) => {
+    writeFileSync(file, `label,id,by,reason\n${cell},${id},Anna Berg,never used\n`);
+    return readLeaveList(file).find({ label: labelHex(label), id: objectId, kind: 'aes-256' });
+  };
+  expect(() => find('', 'pay ', '04')).toThrow('give the row the id of its object');
+  expect([find('04', 'pay ', '04')?.by, find('04', 'pay', '03')]).toEqual(['Anna Berg', undefined]);
 });
