@@ -1,5 +1,6 @@
 /** Opens the journal and the devices of a run, to compare its keys with their sources again. */
 
+import type { BoundDevice } from '../../device/adapter.ts';
 import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -53,10 +54,18 @@ export async function withComparison<Shown>(
     const plan = { ...planned, devices: planned.devices.filter(({ role }) => role !== without) };
     const present = Object.fromEntries(Object.entries(pinned.devices).filter(([role]) => role !== without));
     const moved = await findMovedFiles(caller, options.home, journal, pinned);
-    const bind = { options: withDevices, concurrency: null, plan, moved, ledger };
+    // With `--all`, `--device` counts only in the runs that have its role.
+    const chosen = Object.entries(options.device ?? {}).filter(([role]) => !options.all || role in present);
+    const bind = {
+      options: { ...withDevices, device: Object.fromEntries(chosen) },
+      concurrency: null,
+      plan,
+      moved,
+      ledger,
+    };
     const bound = await bindPlaybook(caller, { ...pinned, devices: present }, { ...bind, secrets: 'unused' });
     try {
-      checkPlanDevices(plan, bound.devices);
+      requireDevicesOfRun(plan, bound.devices, pinned);
       const notice = (text: string) => void caller.notice(text);
       const { playbook, devices } = bound;
       const items = verifyRun({
@@ -82,6 +91,27 @@ export async function withComparison<Shown>(
       await bound.close();
     }
   });
+}
+
+/** A run is over, so the usual advice to make a new plan does not help. */
+function requireDevicesOfRun(plan: PlanHead, devices: ReadonlyMap<string, BoundDevice>, { over }: Playbook): void {
+  const others = plan.devices.flatMap(({ role, serial }) => {
+    const present = devices.get(role)?.description.serial ?? serial;
+    return present === serial ? [] : { role, text: `${role} has the serial number "${present}", and had "${serial}"` };
+  });
+  if (others.length > 0) {
+    const isOnlySource = over?.kind === 'keys' && others.every(({ role }) => role === over.from);
+    const without = isOnlySource ? ' If the old device is gone or was restored, add --without source.' : '';
+    const differences = others.map(({ text }) => text).join('; ');
+    throw new KeyferryError(
+      'plan-devices',
+      `The run has used other devices, so nothing was compared: ${differences}.`,
+      {
+        hint: `Use the devices of the run, or compare the present devices with keyferry check.${without}`,
+      },
+    );
+  }
+  checkPlanDevices(plan, devices);
 }
 
 /** `--without` names a role or a device. With `--all`, it counts only in the runs that can work without it. */

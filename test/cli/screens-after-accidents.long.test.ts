@@ -1,0 +1,66 @@
+/** The screens stay true after ordinary accidents around a migration, such as a renamed device or a wrong clock. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
+import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
+import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
+
+const INPUTS = 'inputs: { wrapping_bits: 2048, after_days: 1, elsewhere: "nothing, says Anna" }';
+
+/** The key `mail` is copied. The key `orders` has a successor, and its file is in place. */
+const migrated = preparedOnce(async () => {
+  const fixture = new MigrationFixture();
+  await generateSecret(fixture, 'mail');
+  await generateSecret(fixture, 'orders', { attributes: { EXTRACTABLE: false } });
+  const iv = Buffer.alloc(16, 7);
+  await onToken(fixture, 'source', async ({ module, session }) => {
+    const mechanism = { type: CKM.AES_CBC_PAD, parameter: { kind: 'bytes', value: iv } } as const;
+    const [key = 0n] = module.findObjects(session, template({ LABEL: 'orders' }));
+    fixture.write('a.enc', await module.encrypt(session, mechanism, key, Buffer.from('an order\n'.repeat(200))));
+  });
+  fixture.write('files.csv', `path,key,algorithm,iv\na.enc,orders,aes-cbc,${iv.toString('hex')}\n`);
+  fixture.describe(`data: files.csv\n${INPUTS}`);
+  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+  return fixture;
+});
+
+const screenOf = async (fixture: MigrationFixture, ...args: readonly string[]): Promise<string> =>
+  (await fixture.keyferry(...args)).stdout;
+
+function edit(fixture: MigrationFixture, file: string, from: string, to: string): void {
+  fixture.write(file, readFileSync(join(fixture.dir, file), 'utf8').replace(from, to));
+}
+
+function renameSource(fixture: MigrationFixture): void {
+  edit(fixture, 'devices.yaml', '  source:', '  luna:');
+  edit(fixture, 'migration.yaml', 'from: source', 'from: luna');
+}
+
+const replaceDevice = (fixture: MigrationFixture, name: string): void =>
+  edit(fixture, 'devices.yaml', `simulated/${name}`, 'simulated/another');
+
+test.each<[string, (fixture: MigrationFixture) => void, string, readonly string[]]>([
+  ['has another name', renameSource, '--device source=NAME', ['--device', 'source=luna']],
+  [
+    'has another serial number',
+    (fixture) => replaceDevice(fixture, 'source'),
+    '--without source',
+    ['--without', 'source'],
+  ],
+])('verify --all names a way on that works if the old device %s', async (_, accident, hint, options) => {
+  const fixture = await migrated();
+  accident(fixture);
+  const { code, stdout } = await fixture.keyferry('verify', '--all');
+  expect([code, stdout]).toEqual([5, expect.stringContaining(hint)]);
+  expect(await fixture.json(0, 'verify', '--all', ...options)).toMatchObject({ unverified: [] });
+});
+
+test('verify --all names only the check if the new device has another serial number', async () => {
+  const fixture = await migrated();
+  replaceDevice(fixture, 'target');
+  const screen = await screenOf(fixture, 'verify', '--all');
+  expect(screen).toContain('keyferry check');
+  expect(screen).not.toContain('--without');
+});
