@@ -6,6 +6,7 @@ import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { atDay } from '../support/playbooks/playbook-fixture.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, after_days: 1, elsewhere: "nothing, says Anna" }';
 
@@ -63,4 +64,25 @@ test('verify --all names only the check if the new device has another serial num
   const screen = await screenOf(fixture, 'verify', '--all');
   expect(screen).toContain('keyferry check');
   expect(screen).not.toContain('--without');
+});
+
+test('a run that is dated in the future is named, and no screen suggests migrate for ever', async () => {
+  const fixture = new MigrationFixture();
+  await generateSecret(fixture, 'mail');
+  fixture.describe(INPUTS);
+  await atDay(365, () => fixture.migrate(0));
+  await fixture.migrate(0);
+  const future = /Run \S+ is dated \d{4}-\d\d-\d\d, which is in the future/;
+  expect(await screenOf(fixture, 'overview')).toMatch(future);
+  expect(await fixture.json(0, 'overview')).toMatchObject({ next: 'keyferry retire --step 1' });
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  expect(await fixture.json(0, 'overview')).toMatchObject({ next: expect.stringContaining('evidence --all') });
+  expect(await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence')).toMatchObject({
+    warnings: expect.arrayContaining([expect.stringMatching(future)]),
+  });
+  expect(readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8')).toMatch(future);
+  expect(await fixture.json(0, 'overview')).toMatchObject({ next: null });
 });

@@ -13,7 +13,7 @@ import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
-import type { KeyEntry } from '../../records/ledger/entry.ts';
+import { isInFuture, type KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { areNumbered, namedKey } from '../../records/plans/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
@@ -226,9 +226,13 @@ function retirement({ known: { ledger }, migration, settled }: Situation): NextC
   return { command: `retire --step 3${canSkip ? ' --skip-wait' : ''}`, before, step: 3 };
 }
 
+/** Leaves out dates in the future, because no command could catch up with them. The evidence names such runs. */
+const lastWorkIn = (records: readonly RunRecord[]): number =>
+  records.map(lastWorkOf).reduce((last, at) => (isInFuture(at) ? last : Math.max(last, at)), 0);
+
 function lastCheck({ known: { ledger, records }, migration: { old }, settled }: Situation): NextCommand | undefined {
   const check = old && ledger.checks.get(old.device.serial);
-  if (check === undefined || isEditedSince(check, ledger) || records.some((record) => lastWorkOf(record) > check.at))
+  if (check === undefined || isEditedSince(check, ledger) || lastWorkIn(records) > check.at)
     return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
   if (check.open + ledger.unreadable.length + ledger.unknownRecords.length > 0)
     return { command: 'migrate', before: [] };
@@ -239,7 +243,7 @@ function lastCheck({ known: { ledger, records }, migration: { old }, settled }: 
 function evidence({ known, migration: { file, from, choices }, settled }: Situation): NextCommand {
   const inFolder = (name: string): string => relative('.', resolve(dirname(file), name));
   const [key, usual] = [inFolder(USUAL_KEY), inFolder(USUAL_EVIDENCE)];
-  const lastWork = known.records.reduce((last, record) => Math.max(last, lastWorkOf(record)), 0);
+  const lastWork = lastWorkIn(known.records);
   const signedAt = statSync(join(usual, 'SHA256SUMS.sig'), { throwIfNoEntry: false })?.mtimeMs ?? -1;
   if (signedAt > lastWork && existsSync(join(usual, 'overview.json'))) return { command: null, before: [] };
   const before: string[] = [];

@@ -5,7 +5,14 @@
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import { type Locator, shownName } from '../../primitives/keys/key-record.ts';
 import { shownObject } from '../../primitives/keys/other-object.ts';
-import { isOff, type KeyEntry, type KeyView, type ObjectEntry, type Objection } from '../../records/ledger/entry.ts';
+import {
+  isInFuture,
+  isOff,
+  type KeyEntry,
+  type KeyView,
+  type ObjectEntry,
+  type Objection,
+} from '../../records/ledger/entry.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { ListedFile } from '../../records/ledger/listed-files.ts';
@@ -130,7 +137,9 @@ function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migrati
   if (arrival === null || !isFinished || isObjected) return false;
   if (ledger.awaitsAdoption(entry)) return false;
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
-  const isCompared = (entry.arrival?.at ?? entry.receipt?.at ?? 0) <= checkedAt;
+  const arrivedAt = entry.arrival?.at ?? entry.receipt?.at ?? 0;
+  // No check can be newer than a date in the future. The retirement compares the key again in any case.
+  const isCompared = (isInFuture(arrivedAt) ? 0 : arrivedAt) <= checkedAt;
   // A key that is switched off cannot decrypt its files for a conversion any more.
   const isOpen = (file: ListedFile): boolean =>
     file.place === 'ready' || (!isOff(entry.decryption) && awaitsConversion(file, ledger, migration));

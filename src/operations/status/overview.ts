@@ -18,7 +18,7 @@ import { endOfWaitingTime, stepsInForce } from './retirement.ts';
 import type { RunRecord } from './run-record.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
-import { editedSentence, foundSentence, isEditedSince } from './verdicts.ts';
+import { editedSentence, foundSentence, futureSentences, isEditedSince } from './verdicts.ts';
 
 /** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
 export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
@@ -92,7 +92,7 @@ export function overviewOf(runs: KnownRuns): Overview {
         ...keySentences({ places, total, counts, waitingTimeEnds, standing }, runs.ledger, days, onTheirWay),
         ...fileSentences(runs.ledger),
       ].join(' ') || 'No run has moved a key yet.',
-    knowledge: [...runs.records.flatMap(absenceIn), ...knowledgeOf(runs.ledger)],
+    knowledge: [...runs.records.flatMap(absenceIn), ...futureSentences(runs.records), ...knowledgeOf(runs.ledger)],
     concerns,
     next: standing === undefined ? nextOfPlaybooks(runs, places, concerns) : standing.next.command,
     standing,

@@ -1,6 +1,7 @@
 /** Says for each old device what its last recorded check has found, and whether that result still counts. */
 
-import { count, quantity, time } from '../../primitives/encoding/quantities.ts';
+import { count, dayOf, quantity, time } from '../../primitives/encoding/quantities.ts';
+import { isInFuture } from '../../records/ledger/entry.ts';
 import type { CheckSummary, Ledger } from '../../records/ledger/ledger.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { lastWorkOf, type RunRecord } from './run-record.ts';
@@ -39,6 +40,15 @@ export const doubtsAboutOthers = ({ others }: Ledger): readonly string[] =>
 
 export const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
   records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
+
+/** No new check can be newer than such a run, so people must learn why every check counts as outdated. */
+export const futureSentences = (records: readonly RunRecord[]): readonly string[] =>
+  records
+    .filter((record) => isInFuture(lastWorkOf(record)))
+    .map(
+      (record) =>
+        `Run ${record.run} is dated ${dayOf(lastWorkOf(record))}, which is in the future, so a clock was or is wrong. Until that day, the records cannot show that a check is newer than this run.`,
+    );
 
 export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): readonly DeviceVerdict[] {
   const verdicts: DeviceVerdict[] = [];

@@ -107,7 +107,7 @@ export const isOff = (step: SwitchOff | undefined): step is SwitchOff =>
 /** The clocks of computers that share a journal may differ by this much. */
 const MAX_CLOCK_SKEW_MS = 3_600_000;
 
-const isInFuture = (at: number): boolean => at > Date.now() + MAX_CLOCK_SKEW_MS;
+export const isInFuture = (at: number): boolean => at > Date.now() + MAX_CLOCK_SKEW_MS;
 
 /**
  * True if a fast clock has dated `knownAt`, and a run has seen the device since with the right time. Runs are read in

@@ -16,6 +16,7 @@ import {
   doubtsAboutOthers,
   editedSentence,
   foundSentence,
+  futureSentences,
   isEditedSince,
   runsAfter,
 } from '../../status/verdicts.ts';
@@ -34,7 +35,7 @@ export interface MigrationState {
 
 export function stateOf(known: KnownRuns): MigrationState {
   const checks: string[] = [];
-  const warnings = [...doubtsAboutOthers(known.ledger)];
+  const warnings = [...doubtsAboutOthers(known.ledger), ...futureSentences(known.records)];
   const verdicts = deviceVerdicts(known);
   if (verdicts.length === 0) warnings.push('No check is recorded, so nothing here shows that a device can go.');
   for (const { device: name, check, laterRuns: later, isEdited } of verdicts) {
