@@ -86,3 +86,19 @@ test('a run that is dated in the future is named, and no screen suggests migrate
   expect(readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8')).toMatch(future);
   expect(await fixture.json(0, 'overview')).toMatchObject({ next: null });
 });
+
+test('a new key under the name of a destroyed key does not take its place in the overview', async () => {
+  const fixture = await migrated();
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  await generateSecret(fixture, 'mail');
+  await fixture.json(5, 'check');
+  expect(await fixture.json(0, 'overview')).toMatchObject({
+    sentence: expect.stringMatching(/^1 of 3 keys is on the target.* 2 old keys were destroyed/),
+    counts: { destroyed: 2, toDo: 1 },
+  });
+  const { stdout } = await fixture.keyferry('retire', '--json');
+  expect(JSON.parse(stdout).standing).toMatchObject({ destroyed: 2 });
+});

@@ -214,7 +214,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const needed = own.filter((object) => !isReady(object));
   const ready = own.filter(isReady).map(({ key }) => key);
   const keys = new ReadyKeys(ready, { ledger, migration });
-  const destroyed = [...ledger.keys()].filter((each) => each.locator.serial === serial && each.destroyed).length;
+  const destroyed = [...ledger.allKeys()].filter((each) => each.locator.serial === serial && each.destroyed).length;
   const end = endOfWaitingTime(keys.entriesOf(keys.before(3)), migration.choices.daysOfStep3);
   const parts = {
     standing: { ...keys.standing, destroyed, stillNeeded: needed.length },

@@ -71,6 +71,9 @@ export function placesIn(ledger: Ledger): Places {
     const isGone = seenAt < (device.listed?.at ?? 0) && destroyed === undefined && entry.arrivals.length === 0;
     if (!isGone && !entry.isLogin && ledger.isCounted(locator)) keys.push(placed(entry, ledger));
   }
+  // A key stays destroyed when an application creates another key with its name.
+  for (const entry of ledger.displacedKeys())
+    if (entry.destroyed !== undefined && ledger.isCounted(entry.locator)) keys.push(placed(entry, ledger));
   const destroyed = new Map([...old.keys()].map((serial) => [serial, ledger.destroyedPairs(serial)]));
   const objects = [...ledger.objects.values()]
     .filter(({ serial, object }) => old.has(serial) && !ledger.isTemporary(object))

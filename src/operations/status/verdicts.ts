@@ -68,7 +68,7 @@ export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): read
 
 function destructionsOn(serial: string, ledger: Ledger, records: readonly RunRecord[]): readonly string[] {
   const runs = new Set<string | null | undefined>();
-  for (const { locator, destroyed } of ledger.keys()) if (locator.serial === serial) runs.add(destroyed?.by.run);
+  for (const { locator, destroyed } of ledger.allKeys()) if (locator.serial === serial) runs.add(destroyed?.by.run);
   return records.flatMap(({ run, plan: { grounds } }) =>
     runs.has(run) && grounds !== undefined ? `Run ${run} has destroyed keys. ${grounds.join(' ')}` : [],
   );

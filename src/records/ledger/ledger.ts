@@ -201,6 +201,10 @@ export class Ledger {
   /** Like `keys`, and with the entries whose names other keys have taken. */
   *allKeys(): Iterable<KeyEntry> {
     yield* this.keys();
+    yield* this.displacedKeys();
+  }
+
+  *displacedKeys(): Iterable<KeyEntry> {
     for (const entries of this.#displaced.values()) yield* entries;
   }
 
