@@ -102,3 +102,17 @@ test('a new key under the name of a destroyed key does not take its place in the
   const { stdout } = await fixture.keyferry('retire', '--json');
   expect(JSON.parse(stdout).standing).toMatchObject({ destroyed: 2 });
 });
+
+test('the checks of two devices that have had one name are told apart by their serial numbers', async () => {
+  const fixture = await migrated();
+  replaceDevice(fixture, 'source');
+  await fixture.json(0, 'check');
+  const serials = ['source', 'another'].map((name) =>
+    readFileSync(join(fixture.dir, 'simulated', name, 'serial'), 'utf8').trim(),
+  );
+  const evidence = await screenOf(fixture, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8');
+  for (const text of [evidence, page, await screenOf(fixture, 'overview')])
+    for (const serial of serials)
+      expect(text).toMatch(new RegExp(`for which source \\(serial number \\S*${serial}\\S*\\) was`));
+});

@@ -18,7 +18,7 @@ import { endOfWaitingTime, stepsInForce } from './retirement.ts';
 import type { RunRecord } from './run-record.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
-import { editedSentence, foundSentence, futureSentences, isEditedSince } from './verdicts.ts';
+import { distinctName, editedSentence, foundSentence, futureSentences, isEditedSince } from './verdicts.ts';
 
 /** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
 export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
@@ -189,10 +189,11 @@ function knowledgeOf(ledger: Ledger): readonly string[] {
       // The devices file may have renamed the device since its first run.
       const device = check?.device ?? by.devices.find(({ serial }) => serial === firstSeen.serial) ?? firstSeen;
       const command = checkOf(device, (check?.by ?? by).devices);
-      const only = `Only a check says whether ${device.name} can go${command === null ? '.' : `: keyferry ${command}`}`;
+      const name = distinctName(device, ledger);
+      const only = `Only a check says whether ${name} can go${command === null ? '.' : `: keyferry ${command}`}`;
       if (check === undefined) return [only];
-      const edited = isEditedSince(check, ledger) ? [editedSentence(device.name)] : [];
-      return [foundSentence(check, device.name), ...edited, ...check.notes, only];
+      const edited = isEditedSince(check, ledger) ? [editedSentence(name)] : [];
+      return [foundSentence(check, name), ...edited, ...check.notes, only];
     });
   return ledger.knownAt === 0
     ? checks

@@ -2,12 +2,13 @@
 
 import { count, dayOf, quantity, time } from '../../primitives/encoding/quantities.ts';
 import { isInFuture } from '../../records/ledger/entry.ts';
+import type { NamedDevice } from '../../records/ledger/facts.ts';
 import type { CheckSummary, Ledger } from '../../records/ledger/ledger.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { lastWorkOf, type RunRecord } from './run-record.ts';
 
 export interface DeviceVerdict {
-  /** The name of the old device. */
+  /** The name of the old device; see `distinctName`. */
   readonly device: string;
   /**
    * The first of these that applies. `uncertain`: some records cannot be read, so nobody knows whether the check is
@@ -25,6 +26,14 @@ export interface DeviceVerdict {
 
 export const isEditedSince = ({ device, edition }: CheckSummary, ledger: Ledger): boolean =>
   edition !== undefined && edition !== ledger.editionOf(device.serial);
+
+/** Adds the serial number if the name has also stood for another old device, such as a token chosen by mistake. */
+export function distinctName({ name, serial }: NamedDevice, ledger: Ledger): string {
+  const isShared = ledger.oldDevices.some(
+    ({ device }) => device.serial !== serial && ledger.hasHadName(device.serial, name),
+  );
+  return isShared ? `${name} (serial number ${serial})` : name;
+}
 
 export function foundSentence({ at, open, total }: CheckSummary, device: string): string {
   const found = open === 0 ? 'no object' : `${count(open)} of ${quantity(total, 'object')}`;
@@ -55,13 +64,13 @@ export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): read
   const doubts = [...unreadable, ...doubtsAboutOthers(ledger)];
   for (const { device, isLeaving } of ledger.oldDevices)
     if (isLeaving && !ledger.checks.has(device.serial))
-      verdicts.push({ device: device.name, state: 'unchecked', check: null, laterRuns: [] });
+      verdicts.push({ device: distinctName(device, ledger), state: 'unchecked', check: null, laterRuns: [] });
   for (const check of ledger.checks.values()) {
     const laterRuns = runsAfter(check, records);
     const isEdited = isEditedSince(check, ledger);
     const state = isEdited || laterRuns.length > 0 ? 'outdated' : stateOfCheck(check, doubts);
     const destructions = destructionsOn(check.device.serial, ledger, records);
-    verdicts.push({ device: check.device.name, state, check, laterRuns, isEdited, destructions });
+    verdicts.push({ device: distinctName(check.device, ledger), state, check, laterRuns, isEdited, destructions });
   }
   return verdicts;
 }

@@ -43,17 +43,15 @@ export function stateOf(known: KnownRuns): MigrationState {
       warnings.push(`No check of ${name} is recorded, so nothing here shows that it can go.`);
       continue;
     }
-    const { device, open, simulated } = check;
+    const { open, simulated } = check;
     (open === 0 ? checks : warnings).push(foundSentence(check, name));
     if (open === 0) checks.push(...groundsInWords(check.grounds));
     checks.push(...check.notes);
     if (simulated.length > 0)
-      warnings.push(`The check of ${device.name} has read simulated devices: ${simulated.join(', ')}.`);
-    if (isEdited) warnings.push(editedSentence(device.name));
+      warnings.push(`The check of ${name} has read simulated devices: ${simulated.join(', ')}.`);
+    if (isEdited) warnings.push(editedSentence(name));
     if (later.length > 0)
-      warnings.push(
-        `The check of ${device.name} is outdated, because these runs have worked since: ${later.join(', ')}.`,
-      );
+      warnings.push(`The check of ${name} is outdated, because these runs have worked since: ${later.join(', ')}.`);
   }
   return { checks, warnings, overrides: overrideSentences(known.records) };
 }
