@@ -1,5 +1,5 @@
 /** The screens stay true after ordinary accidents around a migration, such as a renamed device or a wrong clock. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -115,4 +115,13 @@ test('the checks of two devices that have had one name are told apart by their s
   for (const text of [evidence, page, await screenOf(fixture, 'overview')])
     for (const serial of serials)
       expect(text).toMatch(new RegExp(`for which source \\(serial number \\S*${serial}\\S*\\) was`));
+});
+
+test('a manifest that cannot be read is no reason to roll back the retirement', async () => {
+  const fixture = await migrated();
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  rmSync(join(fixture.dir, 'files.csv'));
+  const { stdout, stderr } = await fixture.keyferry('check', 'source', 'target');
+  expect(stdout).toContain('the manifest may list files that need it');
+  expect(stdout + stderr).not.toContain('keyferry rollback');
 });

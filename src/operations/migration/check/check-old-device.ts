@@ -235,9 +235,12 @@ function escrowAdvice(serial: string, ledger: Ledger): string {
 function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
   const serials = head.others.map(({ serial }) => serial);
   const ways: WayBack[] = [];
+  const lacksManifest = ledger.manifestsOf(head.device.serial).some(({ problem }) => problem !== null);
   const labels: string[] = [];
   for (const object of objects) {
     if (!('key' in object) || isCleared(object.result)) continue;
+    // Until the manifest can be read, nobody knows of a file that needs the old key.
+    if (lacksManifest && object.result.finding === 'unread-data' && object.result.file === undefined) continue;
     const entry = ledger.find(object.key);
     const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
     if (runsOf([way]).length === 0) continue;
