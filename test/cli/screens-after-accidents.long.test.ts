@@ -125,3 +125,14 @@ test('a manifest that cannot be read is no reason to roll back the retirement', 
   expect(stdout).toContain('the manifest may list files that need it');
   expect(stdout + stderr).not.toContain('keyferry rollback');
 });
+
+test('the overview keeps the waiting time of the migration after its old device was renamed', async () => {
+  const fixture = await migrated();
+  for (const step of [1, 2]) await fixture.retire(0, step);
+  const { waitingTimeEnds } = await fixture.json(0, 'overview');
+  renameSource(fixture);
+  expect(await fixture.json(0, 'overview')).toMatchObject({
+    waitingTimeEnds,
+    sentence: expect.stringContaining('their day of waiting ends'),
+  });
+});

@@ -8,7 +8,7 @@ import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.t
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
-import { findMigration } from './followed-migration.ts';
+import { type FollowedMigration, findMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
 import { nextOfPlaybooks } from './next-command.ts';
@@ -63,7 +63,7 @@ export function overviewOf(runs: KnownRuns): Overview {
   for (const unnamed of places.unnamed) counts.toDo += unnamed.count;
   const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
   const concerns = concernsOf(runs, places, standing);
-  const days = migration === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
+  const days = waitingDaysOf(runs.ledger, migration);
   const isKept = ({ entry }: PlacedKey): boolean =>
     entry.locator.serial === migration?.old?.device.serial &&
     (!isChosen(entry, migration) || (entry.isStatedUnused && !migration.choices.isWithoutSwitchOff));
@@ -104,6 +104,14 @@ export function overviewOf(runs: KnownRuns): Overview {
   };
 }
 
+/** No migration is followed until a command has read a renamed old device. Its runs still show whose device it is. */
+function waitingDaysOf(ledger: Ledger, followed: FollowedMigration | undefined): number | undefined {
+  const migration =
+    followed ??
+    ledger.migrations.find((each) => ledger.oldDevices.some(({ device }) => ledger.isUsedBy(device.serial, each)));
+  return migration?.choices === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
+}
+
 function keySentences(
   facts: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
   ledger: Ledger,
@@ -122,8 +130,9 @@ function keySentences(
   const unused = existing.filter((entry) => stepsInForce(entry) === 2);
   // A key has only one place, but it can wait for its certificate and for its verifiers.
   const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
+  const period = days === 1 ? 'day of waiting ends' : `${days} days of waiting end`;
   const waiting = (whose: string): string =>
-    waitingTimeEnds === undefined ? '' : `, and ${whose} ${days} days of waiting end on ${dayOf(waitingTimeEnds)}`;
+    waitingTimeEnds === undefined ? '' : `, and ${whose} ${period} on ${dayOf(waitingTimeEnds)}`;
   const sentence = (many: number, one: string, several: string): readonly string[] =>
     many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
   return [
