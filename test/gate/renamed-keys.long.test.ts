@@ -94,6 +94,18 @@ test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
   await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
 });
 
+test.each<[string, (fixture: MigrationFixture) => unknown, readonly string[]]>([
+  ['its device is restored', (fixture) => restore(fixture, 'source'), ['--without', 'source']],
+  ['it is renamed', (fixture) => rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' } }), []],
+])('verify --all leaves out no old key after %s', async (_, accident, options) => {
+  const fixture = await converted();
+  const verify = () => fixture.json(0, 'verify', '--all', ...options);
+  const { summary } = await verify();
+  await accident(fixture);
+  await check(fixture);
+  expect(await verify()).toMatchObject({ summary });
+});
+
 test('a key that cannot prove its new name stays, until a rollback lets it give its proof, and can then be destroyed', async () => {
   const fixture = await converted();
   await fixture.migrate(0, '--cut-over');

@@ -42,10 +42,13 @@ export async function arrivalsByRun(home: string, known: KnownRuns): Promise<Rea
   const { ledger } = known;
   const records = known.records.filter(({ plan }) => workOf(plan).isComparable);
   const byRun = new Map<string | null, Set<string>>(records.map(({ run }) => [run, new Set()]));
-  for (const entry of ledger.keys())
-    for (const { by, state, locator } of entry.arrivals)
+  for (const { locator: source, arrivals } of ledger.keys()) {
+    // A run knows a key by the name that it had then, and by the serial number that its device had.
+    const former = ledger.renames.formerNames(source);
+    for (const { by, state, locator } of arrivals)
       if (state !== 'deleted' && !hasMovedOn(ledger, locator))
-        byRun.get(by.run)?.add(arrivalName(entry.locator, locator.serial));
+        for (const name of [source, ...former]) byRun.get(by.run)?.add(arrivalName(name, locator.serial));
+  }
   // A file belongs to the newest run that has written a result, because later runs may only have found it.
   const paths = new Set<string>();
   for (const { run } of ledger.files.runs.size === 0 ? [] : records.toReversed())
