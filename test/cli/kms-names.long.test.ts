@@ -50,6 +50,17 @@ test('prepared keys get their material, and nothing else about them changes', as
   expect(await stateOf(kms, disk)).toBe('Enabled');
 });
 
+test('check does not say that KMS has the material of a key that was created again', async () => {
+  const fixture = await new YubiHsmToKms(await servedTarget()).generate(aSigner('seal', 0x11));
+  await fixture.screen();
+  const reason = async (): Promise<string | undefined> =>
+    (await fixture.json<{ items: { reason: string }[] }>(5, 'check', '--items')).items[0]?.reason;
+  expect(await reason()).toContain('got its material in run');
+  await asAdministrator(fixture, (client) => client.remove('asymmetric-key', 0x11));
+  await fixture.generate(aSigner('seal', 0x11));
+  for (const _ of [1, 2]) expect(await reason()).toMatch(/^it differs from the key with this name whose material/);
+});
+
 test('a prepared key that does not fit blocks its key', async () => {
   const kms = await servedTarget();
   const id = await kms.prepare('alias/signing', SIGNING);

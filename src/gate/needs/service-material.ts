@@ -37,7 +37,19 @@ function hasRecordedCopy(key: KeyAtRisk): boolean {
   );
 }
 
-async function stillNeeded({ copy }: KeyAtRisk, { service, run }: Import): Promise<Answer> {
+/** The ledger finds a key by its name, which somebody may have given to a new key since the import. */
+async function isNamesakeOfImport({ context, old }: KeyAtRisk): Promise<boolean> {
+  const imported = old.entry?.arrivals.findLast(({ kind }) => kind === 'service-copy');
+  return context.mayUseKeys && imported !== undefined && (await old.wasSourceOf(imported)) === false;
+}
+
+async function stillNeeded(key: KeyAtRisk, { service, run }: Import): Promise<Answer> {
+  const { copy, substitute } = key;
+  if (substitute.kind === 'none' && (await isNamesakeOfImport(key)))
+    return open(
+      'service-need',
+      `it differs from the key with this name whose material ${service} got in ${run}; ${substitute.reason}`,
+    );
   const end = copy && valueIn(await copy.expiry());
   const expiry = end === undefined ? '' : `its copy expires at ${end}; `;
   return open(
