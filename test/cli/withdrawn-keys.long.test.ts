@@ -114,6 +114,15 @@ describe.each([
   });
 });
 
+test('check suggests no destruction while a key of the signed run is still needed', async () => {
+  const fixture = await signed();
+  expect((await fixture.keyferry('check')).stdout).toContain('Next: keyferry retire --step 3');
+  fixture.describe(LISTS);
+  expect((await fixture.keyferry('check')).stdout).toMatch(/needed for 2 retired keys.*Next: keyferry check/s);
+  fixture.describe(`${LISTS}\n${STATED}`);
+  expect((await fixture.keyferry('check')).stdout).toContain('Next: keyferry retire --step 3');
+});
+
 test('a list of keys that is missing keeps every key of a signed run', async () => {
   const fixture = await signed();
   rmSync(join(fixture.dir, 'keys.csv'));

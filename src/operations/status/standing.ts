@@ -5,16 +5,20 @@
 
 import { resolve } from 'node:path';
 import { canRetireKeys } from '../../device/migration-abilities.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
-import { locatorName } from '../../primitives/keys/key-record.ts';
+import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';
+import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
+import { migrationOf, stageOf } from '../../records/plans/model.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type NextCommand, nextOfMigration, type Progress } from './next-command.ts';
-import { isUnseen, recordedObjects, settledKeys } from './open-objects.ts';
+import { isChosen, isUnseen, recordedObjects, settledKeys } from './open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
 import { type Places, placesIn } from './places.ts';
 import { withRemedies } from './remedies.ts';
@@ -45,7 +49,9 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   // The check has reported a key that may only have another name.
   const { doubted } = ledger.renames;
   const unseen = toRetire.filter((key) => isUnseen(key, ledger) && !doubted.has(locatorName(key.locator)));
-  const next = nextOfMigration({ known, migration, waves, settled, unseen }, options);
+  const next =
+    beforeDestruction(known, migration, toRetire) ??
+    nextOfMigration({ known, migration, waves, settled, unseen }, options);
   const { choices } = migration;
   const lacksStatement = (key: KeyEntry): boolean =>
     (choices.statementFor(namedKey(key)) ?? choices.statement) === undefined;
@@ -58,6 +64,38 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
     tasks: withRemedies(all, migration, { wave: next.wave }),
     next: withCutOver(next, all, migration),
   };
+}
+
+/** An unfinished step 3 is not the next command if a check has since found that a retired key is still needed. */
+function beforeDestruction(
+  { ledger, records, wavesOfRuns }: KnownRuns,
+  migration: FollowedMigration,
+  toRetire: readonly KeyEntry[],
+): NextCommand | undefined {
+  const serial = migration.old?.device.serial ?? '';
+  const check = ledger.checks.get(serial);
+  const waiting = records.find(
+    ({ isOver, plan }) => !isOver && migrationOf(plan) === migration.name && stageOf(plan) === 'retire-3',
+  );
+  if (waiting === undefined || check === undefined || check.open === 0 || check.at < waiting.startedAt)
+    return undefined;
+  const wave = wavesOfRuns?.get(waiting.run)?.toLowerCase();
+  const settled = new Set(toRetire);
+  const isOfStep = (key: KeyEntry): boolean =>
+    key.locator.serial === serial &&
+    key.destroyed === undefined &&
+    key.decision === undefined &&
+    outOfService(key) !== undefined &&
+    isChosen(key, migration) &&
+    (wave === undefined || migration.choices.waveOf(namedKey(key))?.toLowerCase() === wave);
+  const needed = [...ledger.keys()].filter((key) => !settled.has(key) && !isUnseen(key, ledger) && isOfStep(key));
+  if (needed.length === 0) return undefined;
+  const keys = `${quantity(needed.length, 'retired key')} (${firstNames(needed.map(shownName), 3)})`;
+  const before = [
+    `Step 3 has not ended, but ${migration.from.name} is still needed for ${keys}. Resolve that first, and check again.`,
+    `If that needs another run, end step 3 first: keyferry cancel ${waiting.run}`,
+  ];
+  return { command: 'check', before };
 }
 
 /** The cut-over is a statement of people, so no command has its option before that task is due. */
