@@ -123,6 +123,15 @@ test('check suggests no destruction while a key of the signed run is still neede
   expect((await fixture.keyferry('check')).stdout).toContain('Next: keyferry retire --step 3');
 });
 
+test('a rollback of step 2 does not count a destroyed key as switched off', async () => {
+  const fixture = await signed();
+  const [, stepTwo] = (await fixture.json<{ runs: { run: string }[] }>(0, 'runs')).runs;
+  fixture.write('keys.csv', `label,wave\n${SECOND},1\n`);
+  await fixture.keyferry('resume');
+  const { stdout } = await fixture.keyferry('rollback', stepTwo?.run ?? '', '--yes');
+  expect(stdout).toContain('1 rolled back, 1 not rolled back');
+});
+
 test('a list of keys that is missing keeps every key of a signed run', async () => {
   const fixture = await signed();
   rmSync(join(fixture.dir, 'keys.csv'));

@@ -167,7 +167,12 @@ function escrowText(finished: number, plan: RunResult['plan']): string {
 }
 
 export function countsText(
-  { counts, plan, onTheirWay = 0 }: Pick<RunResult, 'counts' | 'plan' | 'onTheirWay'>,
+  {
+    counts,
+    plan,
+    state,
+    onTheirWay = 0,
+  }: Pick<RunResult, 'counts' | 'plan' | 'onTheirWay'> & { readonly state: string },
   styles: Styles,
 ): string {
   if (counts.total === 0 && plan.each.length === 0) return 'the steps of the playbook';
@@ -177,7 +182,10 @@ export function countsText(
   if (replaced > 0 && rewritesRequests(plan)) parts.push(`${quantity(replaced, 'key pair')} with a new CSR`);
   else if (replaced > 0)
     parts.push(quantity(replaced, stageOf(plan) === 'replace-pairs' ? 'replaced key pair' : 'replaced key'));
-  if (parts.length === 0 || counts.migrated > 0) parts.push(finishedText(counts.migrated, plan));
+  // A key may stay out of a rollback because it no longer exists, so it must not count as switched off.
+  const isRest = workOf(plan).kind === 'retire' && (rolledBack > 0 || state === 'rolled-back');
+  if (parts.length === 0 || counts.migrated > 0)
+    parts.push(isRest ? `${count(counts.migrated)} not rolled back` : finishedText(counts.migrated, plan));
   if (counts.skipped > 0) parts.push(`${count(counts.skipped)} skipped`);
   if (counts.failed > 0) parts.push(styles.red(`${count(counts.failed)} failed`));
   if (counts.needsAttention > 0) parts.push(styles.red(`${count(counts.needsAttention)} need attention`));

@@ -150,7 +150,7 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
       ? []
       : [`  last sign of life: ${time(last.lostAt)}`]),
     counts.total === 0
-      ? `  ${countsText({ counts, plan }, styles)}`
+      ? `  ${countsText({ counts, plan, state }, styles)}`
       : `  ${quantity(counts.total, nounOf(plan))}: ${countsText(record, styles)}`,
     ...(skipped.length === 0 ? [] : [`  skipped: ${skipped.join(', ')}`]),
     ...(verified === undefined ? [] : [`  ${verifiedText(verified, nounOf(plan), styles)}`]),
