@@ -132,6 +132,13 @@ test('a rollback of step 2 does not count a destroyed key as switched off', asyn
   expect(stdout).toContain('1 rolled back, 1 not rolled back');
 });
 
+test('status does not say that a destruction has skipped a key for being non-exportable', async () => {
+  const fixture = await signed();
+  fixture.describe(LISTS);
+  await fixture.keyferry('resume');
+  expect((await fixture.keyferry('status', 'latest')).stdout).toContain('skipped: 2 left out');
+});
+
 test('a list of keys that is missing keeps every key of a signed run', async () => {
   const fixture = await signed();
   rmSync(join(fixture.dir, 'keys.csv'));

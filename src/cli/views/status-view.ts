@@ -134,7 +134,11 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
   const { state, plan, counts, skippedBy } = record;
   const [starter] = record.sessions;
   const last = record.sessions.at(-1);
-  const { alreadyThere, cannotLeave, leftOut } = skippedBy;
+  const { alreadyThere } = skippedBy;
+  // Such a run takes non-exportable keys too, so it has skipped them for other reasons.
+  const takesAnyKey = workOf(plan).isInPlace || workOf(plan).kind === 'replace';
+  const cannotLeave = takesAnyKey ? 0 : skippedBy.cannotLeave;
+  const leftOut = skippedBy.leftOut + skippedBy.cannotLeave - cannotLeave;
   const skipped = [
     ...(alreadyThere > 0 ? [`${count(alreadyThere)} already there`] : []),
     ...(cannotLeave > 0 ? [`${count(cannotLeave)} non-exportable`] : []),
