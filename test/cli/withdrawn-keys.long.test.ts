@@ -139,6 +139,21 @@ test('status does not say that a destruction has skipped a key for being non-exp
   expect((await fixture.keyferry('status', 'latest')).stdout).toContain('skipped: 2 left out');
 });
 
+test('an approver whose key has left the devices file gets no text to sign', async () => {
+  const fixture = await switchedOff();
+  await fixture.retire(4, 3, '--skip-wait');
+  const asked = async (): Promise<readonly string[]> => {
+    const { requests } = await fixture.json<{ requests: { approver: string }[] }>(0, 'approval-request');
+    return requests.map(({ approver }) => approver);
+  };
+  const devices = join(fixture.dir, 'devices.yaml');
+  fixture.write('devices.yaml', readFileSync(devices, 'utf8').replace(/ {2}bert:.*\n/, ''));
+  expect(await asked()).toEqual(['anna']);
+  expect((await fixture.keyferry('approval-request', '--as', 'bert')).stderr).toContain('no longer has the key');
+  rmSync(devices);
+  expect(await asked()).toEqual(['anna', 'bert']);
+});
+
 test('a list of keys that is missing keeps every key of a signed run', async () => {
   const fixture = await signed();
   rmSync(join(fixture.dir, 'keys.csv'));

@@ -68,7 +68,7 @@ export const recordOf = (home: string, run: string): Promise<RunRecord> =>
 
 /** Without `--devices`, a command uses the devices file with which this computer worked on the run last. */
 export async function withDevicesOf(
-  caller: Caller,
+  caller: Pick<Caller, 'mention'>,
   options: SessionOptions,
   journal: Journal,
 ): Promise<SessionOptions> {

@@ -24,6 +24,7 @@ import { laterCopies } from '../project/key-history.ts';
 import { packageVersion } from '../project/package-files.ts';
 import { recordOf, withDevicesOf } from '../project/read-run.ts';
 import { joinDatabaseOfRun } from '../project/shared-database.ts';
+import { hasLeft } from './approve-run.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import type { Follow } from './start-run.ts';
 import { watchMigration } from './watch-migration.ts';
@@ -177,15 +178,11 @@ export async function takeRun<Result>(
   }
 }
 
-/**
- * Throws `approval-refused` if a step would begin with the signature of a key that people have since taken out of the
- * devices file. A file without any approver, as on a second computer, says nothing about them.
- */
+/** Throws `approval-refused` if a step would begin with the signature of a key that has left the devices file. */
 function requirePresentSigners({ journal }: OwnedRun, { approvers }: BoundPlaybook): void {
-  const presentKeys = Object.values(approvers);
-  const pinned = (journal.head().plan as PlanHead).approvers;
-  const isGone = (name: string): boolean => !presentKeys.includes(pinned[name] ?? '');
-  if (presentKeys.length === 0 || !Object.keys(pinned).some(isGone)) return;
+  const plan = journal.head().plan as PlanHead;
+  const isGone = (name: string): boolean => hasLeft(name, plan, Object.values(approvers));
+  if (!Object.keys(plan.approvers).some(isGone)) return;
   const gone = currentApprovals(readApprovals(journal, Date.now()))
     .flatMap(({ state, approvers: signers }) => (state === 'waiting' || state === 'approved' ? signers : []))
     .find(isGone);

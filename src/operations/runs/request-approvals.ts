@@ -8,9 +8,10 @@ import { type ApprovalRecord, statementText } from '../../records/approvals/stat
 import { openRunStore } from '../../records/journal/run-store.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import type { SessionOptions } from '../caller.ts';
-import { readRun } from '../project/read-run.ts';
+import { readDevicesFile } from '../project/read-devices.ts';
+import { readRun, withDevicesOf } from '../project/read-run.ts';
 import { mayStillSign } from '../report/approval-json.ts';
-import { planOfOpenRun } from './approve-run.ts';
+import { hasLeft, planOfOpenRun } from './approve-run.ts';
 import { pinnedPlaybook } from './bound-playbook.ts';
 
 /** If another process owns the run, that process has this long to replace an expired request. */
@@ -23,7 +24,7 @@ export interface RunStatement {
   readonly text: string;
 }
 
-/** `as` names the only approver whose statements are wanted. */
+/** `as` names the only approver whose statements are wanted. The returned plan lacks the approvers who have left. */
 export async function requestApprovals(
   run: string,
   options: SessionOptions & { readonly as?: string | undefined },
@@ -34,8 +35,11 @@ export async function requestApprovals(
     const hint = suggestion(as, Object.keys(plan.approvers));
     throw new KeyferryError('approval-refused', `The plan of run ${run} has no approver ${as}.`, { hint });
   }
+  const presentKeys = await presentKeysOf(run, options);
+  const left = Object.keys(plan.approvers).filter((name) => hasLeft(name, plan, presentKeys));
+  const approvers = Object.fromEntries(Object.entries(plan.approvers).filter(([name]) => !left.includes(name)));
   const statements = (await openRecords(run, plan, options)).flatMap((record) =>
-    mayStillSign(record, plan)
+    mayStillSign(record, { approvers })
       .filter((approver) => (as ?? approver) === approver)
       .map((approver) => ({
         approver,
@@ -43,8 +47,29 @@ export async function requestApprovals(
         text: statementText({ run, digest: plan.digest, approver, request: record.request }),
       })),
   );
-  if (statements.length > 0) return { plan, statements };
+  if (statements.length > 0) return { plan: { ...plan, approvers }, statements };
+  const gone = left.find((name) => (as ?? name) === name);
+  if (gone !== undefined)
+    throw new KeyferryError(
+      'approval-refused',
+      `The devices file no longer has the key that run ${run} knows for ${gone}, so a signature with it would not count.`,
+      {
+        hint: `Ask another approver of the run. If none is left, end the run and start it again: keyferry cancel ${run}`,
+      },
+    );
   throw new KeyferryError('approval-refused', `${as ?? 'Every approver'} has already signed for run ${run}.`);
+}
+
+/** Returns the SHA-256 of the approvers' keys. A request needs no devices file, so the list is empty without one. */
+async function presentKeysOf(run: string, options: SessionOptions): Promise<readonly string[]> {
+  const silent = { mention: async (): Promise<void> => undefined };
+  const { devices } = await readRun(options.home, run, (journal) => withDevicesOf(silent, options, journal));
+  try {
+    return Object.values((await readDevicesFile(devices)).approvers).map(({ spkiSha256 }) => spkiSha256);
+  } catch (error) {
+    if (error instanceof KeyferryError) return [];
+    throw error;
+  }
 }
 
 /** Returns the requests that still need signatures. Rejects with `approval-refused` if there are none. */
