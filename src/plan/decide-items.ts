@@ -669,7 +669,8 @@ class EarlierItems {
       const owner = this.#owners.get(name.text);
       if (owner === undefined) continue;
       const clash = clashText(name, nameInWords(owner));
-      if (name.isUnique) block(draft, clash);
+      if (name.kind === 'name') block(draft, { level: 'block', reason: clash, isNameTaken: true });
+      else if (name.isUnique) block(draft, clash);
       else draft.notes.push(clash);
     }
     if (draft.action !== 'move') return;

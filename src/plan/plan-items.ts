@@ -95,6 +95,9 @@ export async function planItems(
     for (const [at, reason] of draft.reasons.entries()) draft.reasons[at] = withoutMissingInputs(reason, playbook);
     noteLostUses(draft);
     const item = planItem(candidate, draft, items.at(-1));
+    // The digest of any other plan covers its causes, and a saved plan must keep its digest.
+    if (context.isSurvey === true && draft.blocks.length > 0 && draft.blocks.every(({ isNameTaken }) => isNameTaken))
+      Object.assign(item, { causes: [{ code: 'name-taken' }] });
     const objection = pin?.objection(item) ?? hold?.(item) ?? null;
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);

@@ -61,6 +61,18 @@ test('check does not say that KMS has the material of a key that was created aga
   for (const _ of [1, 2]) expect(await reason()).toMatch(/^it differs from the key with this name whose material/);
 });
 
+test('a survey does not replace an exportable key whose alias another key takes', async () => {
+  const kms = await servedTarget();
+  await kms.prepare('alias/keyferry/taken', SIGNING);
+  const fixture = await new YubiHsmToKms(kms).generate(aSigner('seal', 1), aSigner('seal', 2), aSigner('taken', 3));
+  const { keys } = await fixture.json<{ keys: Record<string, string>[] }>(0, 'survey');
+  expect(keys.filter((key) => key.class === 'private')).toMatchObject([
+    { route: 'move-pair' },
+    { route: 'decide', reason: expect.stringMatching(/give one of them another label$/) },
+    { route: 'decide', reason: expect.stringContaining('alias/keyferry/taken will not be moved') },
+  ]);
+});
+
 test('a prepared key that does not fit blocks its key', async () => {
   const kms = await servedTarget();
   const id = await kms.prepare('alias/signing', SIGNING);

@@ -7,7 +7,7 @@ import type { Step } from '../../playbook/model.ts';
 
 /** The cause for which a plan blocks or skips an item. */
 export interface ItemCause {
-  readonly code: NonNullable<Finding['cause']> | keyof typeof SKIP_REASONS | 'work-left-out';
+  readonly code: NonNullable<Finding['cause']> | keyof typeof SKIP_REASONS | 'work-left-out' | 'name-taken';
   /** The values that would settle the cause; see `Finding.values`. */
   readonly values?: readonly string[] | undefined;
 }

@@ -168,7 +168,8 @@ async function previewOne(kms: KmsConnection, given: CreationArguments): Promise
   const target = alias === undefined ? null : await aliasTarget(kms, alias);
   const newAlias =
     alias !== undefined && target === null ? [...newAliasProblems(alias), routineNote(`gets ${alias}`)] : [];
-  const conflict = target === null ? [] : [block(`${alias} exists and points to the key ${target.KeyId}`)];
+  const conflict: readonly Finding[] =
+    target === null ? [] : [{ ...block(`${alias} exists and points to the key ${target.KeyId}`), isNameTaken: true }];
   return [...notes.map(note), ...(await copyFindings(kms, args, copies)), ...newAlias, ...conflict];
 }
 

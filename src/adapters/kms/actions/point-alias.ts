@@ -185,7 +185,7 @@ export const pointAlias = kmsAction({
       if (why === null) return [...change, note(`${alias} will leave the key ${target.KeyId}`)];
       const remedy =
         'give the key another alias with the column new-label in a list of keys; to move it anyway, set replace: true or -i replace_alias=true';
-      return [block(`${alias} will not be moved: ${why}; ${remedy}`)];
+      return [{ ...block(`${alias} will not be moved: ${why}; ${remedy}`), isNameTaken: true }];
     } catch (error) {
       if (error instanceof KeyferryError && error.code === 'permission-missing') return [block(error.message)];
       throw error;

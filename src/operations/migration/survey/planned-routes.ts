@@ -39,7 +39,11 @@ export class PlannedRoutes {
       // A key still has to move if only another key with its name has arrived.
       const isBehindNamesake = action === 'move' && this.#routes.get(name) === there;
       if (!this.#isOpen(name) && !isBehindNamesake) continue;
+      const hasWay = action === 'duplicate' || (action === 'move' && obstacle === undefined);
+      if (!hasWay && this.#routes.get(name)?.needsName) continue;
       if (action === 'duplicate') this.#routes.set(name, there);
+      else if (hasCause({ causes }, 'name-taken') && obstacle === undefined)
+        this.#routes.set(name, { route: 'decide', reason: reason ?? '', needsName: true });
       else if (hasCause({ causes }, 'refused-type') && obstacle === undefined)
         this.#routes.set(name, { route: 'decide', reason: reason ?? '', refusesType: true });
       else if (action !== 'move' || obstacle !== undefined)

@@ -22,4 +22,6 @@ export interface Choice {
   readonly by?: string;
   /** True if the destination takes no key of this type. */
   readonly refusesType?: true;
+  /** True if the key could move under another name. */
+  readonly needsName?: true;
 }

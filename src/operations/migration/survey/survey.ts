@@ -100,13 +100,14 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
     ];
     if (record.class === 'public') return { record, ...publicKey(pairs.has(record.id)), concerns };
     const found = request.destinations.flatMap(({ planned }) => planned.of(record) ?? []);
-    const choice =
+    // The JSON document has all fields of the result, and `needsName` only serves this choice.
+    const { needsName: _, ...choice } =
       found.find(({ route }) => route === 'nothing') ??
       knownFromRuns(record, request) ??
       existingSuccessor(record, request) ??
       found.find(({ route }) => route !== 'decide') ??
       withoutPlaybook(record, request) ??
-      found.find(({ by }) => by !== undefined) ??
+      found.find(({ by, needsName }) => by !== undefined || needsName) ??
       withSuccessor(record, replacement(record, whyItStays(record, request, found), own.length), request);
     return { record, ...choice, concerns };
   });
