@@ -45,13 +45,6 @@ export async function submissionOf(devices: string, as: string, file: Uint8Array
   return { submission: { approver: as, key, signature: bytes }, others: keys };
 }
 
-/**
- * True if people have taken the key that the plan has for this approver out of the devices file. A file without any
- * approver, as on a second computer, says nothing about them.
- */
-export const hasLeft = (name: string, { approvers }: PlanHead, presentKeys: readonly string[]): boolean =>
-  presentKeys.length > 0 && !presentKeys.includes(approvers[name] ?? '');
-
 export interface RunApproval {
   readonly plan: PlanHead;
   /** Null if the process that owns the run has got the signature, but not recorded it yet. */

@@ -3,7 +3,13 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
-import { currentApprovals, isUnsigned, readApprovals, requestApproval } from '../../records/approvals/state.ts';
+import {
+  currentApprovals,
+  hasLeft,
+  isUnsigned,
+  readApprovals,
+  requestApproval,
+} from '../../records/approvals/state.ts';
 import { type ApprovalRecord, statementText } from '../../records/approvals/statement.ts';
 import { openRunStore } from '../../records/journal/run-store.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
@@ -11,7 +17,7 @@ import type { SessionOptions } from '../caller.ts';
 import { readDevicesFile } from '../project/read-devices.ts';
 import { readRun, withDevicesOf } from '../project/read-run.ts';
 import { mayStillSign } from '../report/approval-json.ts';
-import { hasLeft, planOfOpenRun } from './approve-run.ts';
+import { planOfOpenRun } from './approve-run.ts';
 import { pinnedPlaybook } from './bound-playbook.ts';
 
 /** If another process owns the run, that process has this long to replace an expired request. */

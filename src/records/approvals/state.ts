@@ -295,3 +295,13 @@ export function isSignedBy(stored: Signature, text: string, approvers: ApprovalG
   if (key === null || key.sha256 !== approvers[stored.approver] || key.sha256 !== stored.keySha256) return false;
   return isSignatureOf(text, Buffer.from(stored.signature, 'base64'), key.key);
 }
+
+/**
+ * True if people have taken the key that a plan has for this approver out of the devices file. A file without any
+ * approver, as on a second computer, says nothing about them.
+ */
+export const hasLeft = (
+  name: string,
+  plan: { readonly approvers: Readonly<Record<string, string>> },
+  presentKeys: readonly string[],
+): boolean => presentKeys.length > 0 && !presentKeys.includes(plan.approvers[name] ?? '');
