@@ -120,7 +120,7 @@ describe('point-alias', () => {
     const { device, sent, old, foreign } = await fixture();
     await create(device, 'create-alias', { alias, key: foreign });
     const [found = []] = await device.preview('point-alias', [{ alias, key: old }], null);
-    expect(found).toEqual([{ level: 'block', reason: expect.stringContaining(foreign.locator.id) }]);
+    expect(found).toEqual([{ level: 'block', isNameTaken: true, reason: expect.stringContaining(foreign.locator.id) }]);
     expect(await caught(create(device, 'point-alias', { alias, key: old }))).toMatchObject({
       code: 'device-refused',
       outcome: 'not-applied',
@@ -141,10 +141,16 @@ describe('point-alias', () => {
     const [same, other, unsaid] = await device.preview('point-alias', calls, null);
     expect(same).toEqual([{ level: 'note', reason: expect.stringContaining(old.locator.id) }]);
     expect(other).toEqual([
-      { level: 'block', reason: expect.stringContaining('keyferry did not create from the same source key') },
+      {
+        level: 'block',
+        isNameTaken: true,
+        reason: expect.stringContaining('keyferry did not create from the same source key'),
+      },
     ]);
     // Without `like` nobody can tell, and the plan does not say that it is another.
-    expect(unsaid).toEqual([{ level: 'block', reason: expect.stringContaining('like: would tell') }]);
+    expect(unsaid).toEqual([
+      { level: 'block', isNameTaken: true, reason: expect.stringContaining('like: would tell') },
+    ]);
     await device.close();
   });
 
