@@ -170,6 +170,18 @@ test('the second name moves after the first key has got a new label from the lis
   expect(await fixture.labels('target')).toEqual(['billing', 'store']);
 });
 
+test('a resumed run leaves a second name alone that an application has taken meanwhile', async () => {
+  const fixture = await withSecondName('pkcs11');
+  fixture.describe('keys: keys.csv\napproval: { quorum: 2 }');
+  await fixture.migrate(4, '--wave', '2');
+  await fixture.sign();
+  const step = '{ do: target.generate-rsa-key-pair, with: { purpose: signing, label: billing, modulus-bits: 2048 } }';
+  fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { target: pkcs11 }\nprepare: [${step}]\n`);
+  await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', 'maker');
+  await fixture.migrate(3, '--wave', '2');
+  expect(await fixture.labels('target', 'key.class == "private"')).toEqual(['billing', 'shop']);
+});
+
 test('a block names the old key whose successor has taken the name', async () => {
   const fixture = threeTokens();
   const step = '{ do: old.generate-key, with: { type: aes, bits: 256, label: master, id: "01", extractable: false } }';

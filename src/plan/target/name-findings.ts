@@ -34,6 +34,14 @@ function servingDevice(step: Step, context: NameContext): BoundDevice | undefine
 const NAMELESS_COPY_WARNING =
   'some keys are on the target only under the name of another key, and this run does not copy them again; migrate would give each name a copy';
 
+export const isRenamedCopy = ({ level, outputs }: Finding): boolean => level === 'duplicate' && outputs === undefined;
+
+/** Without a fingerprint, the device does not look for the material. */
+export function forOwnCopy(args: Arguments): Arguments {
+  const { like } = args;
+  return isKeyRef(like) ? { ...args, like: { ...like, locator: { ...like.locator, fingerprint: null } } } : args;
+}
+
 /** A device calls a key a duplicate if any key has its material. This returns the findings for a copy of its own. */
 export async function withOwnCopies(
   step: Step,
@@ -45,14 +53,12 @@ export async function withOwnCopies(
   const isCopying = factOf(step, playbook) === 'copy' && playbook.over?.kind === 'keys';
   if (!isCopying || gate === undefined || holder === undefined || salt === null) return findings;
 
-  const isRenamedCopy = ({ level, outputs }: Finding): boolean => level === 'duplicate' && outputs === undefined;
   const suspects = [...drafts.entries()].filter(([at]) => findings[at]?.some(isRenamedCopy));
   const answers = await inParallel(suspects, keysAtOnce(devices.values()), async ([at, draft]) => {
     const { like } = calls[at] ?? {};
     if (draft.record === null || !isKeyRef(like)) return [];
     if (!(await gate.isOnlyUnderOtherName(like.device, draft.record, holder.role))) return [];
-    // Without a fingerprint, the device does not look for the material.
-    return [{ at, draft, call: { ...calls[at], like: { ...like, locator: { ...like.locator, fingerprint: null } } } }];
+    return [{ at, draft, call: forOwnCopy(calls[at] ?? {}) }];
   });
   const nameless = answers.flat();
   if (nameless.length === 0) return findings;

@@ -6,7 +6,7 @@
 
 import { factOf } from '../../plan/steps/gated-steps.ts';
 import { mayRun, previewArguments } from '../../plan/steps/preview-arguments.ts';
-import { arrivingName, takenNameFindings } from '../../plan/target/name-findings.ts';
+import { arrivingName, forOwnCopy, isRenamedCopy, takenNameFindings } from '../../plan/target/name-findings.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
@@ -66,7 +66,11 @@ async function whyBlocked(run: GatedRun, step: Step, record: KeyRecord, scope: S
     if (await gate.sharesItsLabel(record.locator)) return null;
   }
 
-  const [findings = []] = await holder.device.preview(step.action, [args], salt);
+  const [first = []] = await holder.device.preview(step.action, [args], salt);
+  // The material can have arrived under its other name, and the run would still create a key with this one.
+  const [findings = []] = first.some(isRenamedCopy)
+    ? await holder.device.preview(step.action, [forOwnCopy(args)], salt)
+    : [first];
   const context = { gate, devices, playbook, migration: plan.migration };
   const taken = await takenNameFindings(step, { record, there: null, scope }, { args, findings }, context);
   return taken.find(({ level }) => level === 'block')?.reason ?? null;
