@@ -184,7 +184,7 @@ test('the variables for TLS and channel binding have the same effect as in psql'
     return result.stderr;
   };
   expect(await expectBoth('guarded', 'channel_binding=require', {}, false)).toContain('channel binding');
-  const PGSSLROOTCERT = await own.useTls();
+  const PGSSLROOTCERT = await own.useIssuedTls();
   await expectBoth('guarded', 'channel_binding=require', {}, true);
   // The server trusts this user without a password.
   expect(await expectBoth('keyferry', '', { PGCHANNELBINDING: 'require' }, false)).toContain('channel binding');

@@ -146,11 +146,11 @@ export class PostgresServer {
    * From now on, clients may use TLS. Returns the path of the server's certificate, which is for 127.0.0.1 and has
    * signed itself.
    */
-  async useTls(): Promise<string> {
+  async useTls(issuer: readonly string[] = []): Promise<string> {
     const [certificate, key] = ['server.crt', 'server.key'].map((name) => join(this.#data, name)) as [string, string];
     const request = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '1', '-subj', '/CN=localhost'];
     const names = ['-addext', 'subjectAltName=IP:127.0.0.1'];
-    execFileSync('openssl', [...request, ...names, '-out', certificate, '-keyout', key], {
+    execFileSync('openssl', [...request, ...names, ...issuer, '-out', certificate, '-keyout', key], {
       ...this.#surroundings(),
       stdio: 'ignore',
     });
@@ -160,13 +160,25 @@ export class PostgresServer {
     return certificate;
   }
 
-  /** Call it after `useTls`. Returns the path of a new revocation list that the key of the server has signed. */
+  /**
+   * Like `useTls`, but an authority issues the certificate. Returns the path of the authority's certificate.
+   * OpenSSL 3.6 does not look for a self-signed certificate in a revocation list.
+   */
+  async useIssuedTls(): Promise<string> {
+    const options = { ...this.#surroundings(), cwd: this.#data, stdio: 'ignore' } as const;
+    const request = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '1'];
+    execFileSync('openssl', [...request, '-subj', '/CN=Authority', '-out', 'ca.crt', '-keyout', 'ca.key'], options);
+    await this.useTls(['-CA', join(this.#data, 'ca.crt'), '-CAkey', join(this.#data, 'ca.key')]);
+    return join(this.#data, 'ca.crt');
+  }
+
+  /** Call it after `useIssuedTls`. Returns the path of a new revocation list of the authority. */
   revocationList(isRevoked: boolean): string {
     const stem = join(this.#data, isRevoked ? 'revoked' : 'valid');
     const options = { ...this.#surroundings(), cwd: this.#data, stdio: 'ignore' } as const;
     writeFileSync(`${stem}.txt`, '');
     writeFileSync(`${stem}.cnf`, `[ca]\ndefault_ca = own\n[own]\ndatabase = ${stem}.txt\ndefault_md = sha256\n`);
-    const authority = ['ca', '-config', `${stem}.cnf`, '-cert', 'server.crt', '-keyfile', 'server.key'];
+    const authority = ['ca', '-config', `${stem}.cnf`, '-cert', 'ca.crt', '-keyfile', 'ca.key'];
     if (isRevoked) execFileSync('openssl', [...authority, '-revoke', 'server.crt'], options);
     execFileSync('openssl', [...authority, '-gencrl', '-crldays', '1', '-out', `${stem}.crl`], options);
     return `${stem}.crl`;
