@@ -43,7 +43,9 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
     return refuse(`run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`);
   if (!isOver) return refuse(`run ${run}, which retires it, has not ended; resume or cancel that run first`);
   if (at > now)
-    return refuse(`run ${run} retired it on ${dayOf(at)}, which is in the future; correct the clock of this computer, or if it was wrong then, roll back steps 2 and 1 and repeat them`);
+    return refuse(
+      `run ${run} retired it on ${dayOf(at)}, which is in the future; correct the clock of this computer, or if it was wrong then, roll back steps 2 and 1 and repeat them`,
+    );
   const start = retirement.startsLater
     ? `run ${run}; counted from a later run for this key; if a slow clock has dated step 2, the key has waited less, so roll that run back and repeat it`
     : `run ${run}`;
