@@ -79,6 +79,27 @@ test.each([
   expect((await fixture.keyferry('check')).stderr).not.toContain('swapped');
 });
 
+test('a swap of the addresses after "can go" is a way back, with a warning', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'pkcs11'));
+  await fixture.fill('app-', 1);
+  fixture.describe('inputs: { wrapping_bits: 2048, extractable: true }');
+  await fixture.migrate(0);
+  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  fixture.write(
+    'devices.yaml',
+    devices.replace(/(?<=simulated\/)(source|target)/g, (name) => (name === 'target' ? 'source' : 'target')),
+  );
+  const checked = await fixture.keyferry('check');
+  expect([checked.code, checked.stdout]).toEqual([0, expect.stringContaining('source and target have swapped places')]);
+  const planned = await fixture.keyferry('retire', '--step', '1', '--dry-run');
+  expect(planned.stdout + planned.stderr).toContain('THIS RETIRES THE COPIES');
+  await fixture.fill('late-', 1);
+  expect((await fixture.keyferry('check')).code).toBe(5);
+  const moved = await fixture.keyferry('migrate', '--yes');
+  expect([moved.code, moved.stderr]).toEqual([0, expect.stringContaining('have swapped places')]);
+  await fixture.retire(0, 1);
+});
+
 test('the screens follow a renamed device, and a key that somebody deletes after step 2', async () => {
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
   await fixture.fill('app-', 1);

@@ -1,28 +1,49 @@
 /**
  * Notices that two names of the devices file have swapped their devices, as after a mistake with ports or slots. The
  * receiver has the same keys, so it would pass for a restored old device, and be cleared in place of the real one.
+ * Once the real one can go, a swap hides no key that is known to be needed. It then counts as a way back.
  */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { serialText } from '../../device/serial-numbers.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { Ledger, Transfer } from '../../records/ledger/ledger.ts';
 
-/** Throws `usage` if `old` has received the keys of its migration, and the name of that receiver now leads to them. */
+interface Swap extends Transfer {
+  /** The file of the migration. */
+  readonly file: string;
+}
+
 export function refuseSwappedDevices(ledger: Ledger, old: BoundDevice, others: readonly BoundDevice[]): void {
+  const swap = swapsOf(ledger, old, others).find(({ from }) => ledger.checks.get(from.serial)?.open !== 0);
+  if (swap === undefined) return;
+  throw new KeyferryError('usage', `${swappedPlaces(swap)}, so nothing was done. ${formerDirection(swap)}`, {
+    hint: `Correct their addresses, and compare the serial numbers with: keyferry devices. If the keys should now go the other way, give the migration another name in ${swap.file}.`,
+  });
+}
+
+/** Warns of the swaps that `refuseSwappedDevices` has let pass. */
+export function swappedDeviceNotes(ledger: Ledger, old: BoundDevice, others: readonly BoundDevice[]): string[] {
+  return swapsOf(ledger, old, others).map(
+    (swap) =>
+      `${swappedPlaces(swap)}. ${formerDirection(swap)} Unless the keys should now go the other way, correct their addresses before you go on.`,
+  );
+}
+
+/** Finds the transfers of a current migration to `old`, where the name of the receiver now leads to the sender. */
+function swapsOf(ledger: Ledger, old: BoundDevice, others: readonly BoundDevice[]): Swap[] {
   const { name } = old.settings;
-  for (const { migration, from, to } of ledger.transfers.values()) {
+  return [...ledger.transfers.values()].flatMap(({ migration, from, to }) => {
     const isSwapped =
       from.name === name &&
       to.serial === old.description.serial &&
       others.some(({ settings, description }) => settings.name === to.name && description.serial === from.serial);
     const current = ledger.migrations.find((each) => each.name === migration && each.from === name);
-    if (!isSwapped || current === undefined) continue;
-    throw new KeyferryError(
-      'usage',
-      `${name} and ${to.name} have swapped places in the devices file, so nothing was done. The migration has copied keys from the serial number ${serialText(from.serial)} to ${serialText(to.serial)}, but ${name} now leads to ${serialText(to.serial)}.`,
-      {
-        hint: `Correct their addresses, and compare the serial numbers with: keyferry devices. If the keys should now go the other way, give the migration another name in ${current.file}.`,
-      },
-    );
-  }
+    return isSwapped && current !== undefined ? { migration, from, to, file: current.file } : [];
+  });
 }
+
+const swappedPlaces = ({ from, to }: Swap): string =>
+  `${from.name} and ${to.name} have swapped places in the devices file`;
+
+const formerDirection = ({ from, to }: Swap): string =>
+  `The migration has copied keys from the serial number ${serialText(from.serial)} to ${serialText(to.serial)}, but ${from.name} now leads to ${serialText(to.serial)}.`;
