@@ -36,7 +36,7 @@ export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: St
   const signers = approvers.length === 0 ? 'nobody yet' : escapeControls(approvers.join(', '));
   return (
     `${styles.yellow('Waits for approval')} of step ${step} until ${until}: ${approvers.length} of ${request.quorum} ` +
-    `(${signers}); may still sign: ${escapeControls(mayStillSign(record, plan).join(', '))}`
+    `(${signers}); may still sign: ${escapeControls(mayStillSign(record, plan).join(', ') || 'nobody')}`
   );
 }
 

@@ -5,7 +5,7 @@ import { type ApproverKey, approverKey, isSignatureOf, signatureBytes } from '..
 import { suggestion } from '../../primitives/schema/nearest.ts';
 import { openHome } from '../../primitives/storage/home.ts';
 import { approvalRefused, type SubmittedSignature } from '../../records/approvals/signature.ts';
-import { checkApproval, readApprovals, recordApproval } from '../../records/approvals/state.ts';
+import { checkApproval, readApprovals, recordApproval, withPresentApprovers } from '../../records/approvals/state.ts';
 import { type ApprovalRecord, statementText } from '../../records/approvals/statement.ts';
 import { postToInbox } from '../../records/journal/inbox.ts';
 import { openRunStore } from '../../records/journal/run-store.ts';
@@ -46,6 +46,7 @@ export async function submissionOf(devices: string, as: string, file: Uint8Array
 }
 
 export interface RunApproval {
+  /** It lacks the approvers who have left. */
   readonly plan: PlanHead;
   /** Null if the process that owns the run has got the signature, but not recorded it yet. */
   readonly record: ApprovalRecord | null;
@@ -64,8 +65,10 @@ export async function planOfOpenRun(home: string, run: string): Promise<PlanHead
 }
 
 export async function approveRun(home: string, run: string, read: () => Promise<Submission>): Promise<RunApproval> {
-  const plan = await planOfOpenRun(home, run);
+  const whole = await planOfOpenRun(home, run);
   const approval: Approval = { run, home, ...(await read()) };
+  const presentKeys = [...approval.others.values()].map(({ sha256 }) => sha256);
+  const plan = withPresentApprovers(whole, presentKeys);
   try {
     const direct = await recordHere(approval);
     return { plan, record: direct ?? (await askOwner(approval)), isOwned: direct === null };

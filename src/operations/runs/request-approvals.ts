@@ -5,10 +5,10 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
 import {
   currentApprovals,
-  hasLeft,
   isUnsigned,
   readApprovals,
   requestApproval,
+  withPresentApprovers,
 } from '../../records/approvals/state.ts';
 import { type ApprovalRecord, statementText } from '../../records/approvals/statement.ts';
 import { openRunStore } from '../../records/journal/run-store.ts';
@@ -41,9 +41,7 @@ export async function requestApprovals(
     const hint = suggestion(as, Object.keys(plan.approvers));
     throw new KeyferryError('approval-refused', `The plan of run ${run} has no approver ${as}.`, { hint });
   }
-  const presentKeys = await presentKeysOf(run, options);
-  const left = Object.keys(plan.approvers).filter((name) => hasLeft(name, plan, presentKeys));
-  const approvers = Object.fromEntries(Object.entries(plan.approvers).filter(([name]) => !left.includes(name)));
+  const { approvers } = withPresentApprovers(plan, await presentKeysOf(run, options));
   const statements = (await openRecords(run, plan, options)).flatMap((record) =>
     mayStillSign(record, { approvers })
       .filter((approver) => (as ?? approver) === approver)
@@ -54,7 +52,7 @@ export async function requestApprovals(
       })),
   );
   if (statements.length > 0) return { plan: { ...plan, approvers }, statements };
-  const gone = left.find((name) => (as ?? name) === name);
+  const gone = Object.keys(plan.approvers).find((name) => !Object.hasOwn(approvers, name) && (as ?? name) === name);
   if (gone !== undefined)
     throw new KeyferryError(
       'approval-refused',

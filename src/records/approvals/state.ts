@@ -305,3 +305,12 @@ export const hasLeft = (
   plan: { readonly approvers: Readonly<Record<string, string>> },
   presentKeys: readonly string[],
 ): boolean => presentKeys.length > 0 && !presentKeys.includes(plan.approvers[name] ?? '');
+
+/** Returns the plan without the approvers who have left, so that nobody is told to ask them. */
+export function withPresentApprovers<Plan extends { readonly approvers: Readonly<Record<string, string>> }>(
+  plan: Plan,
+  presentKeys: readonly string[],
+): Plan {
+  const present = Object.entries(plan.approvers).filter(([name]) => !hasLeft(name, plan, presentKeys));
+  return { ...plan, approvers: Object.fromEntries(present) };
+}
