@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { STATED } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, waits } from '../support/migration/migration-fixture.ts';
+import { signFile } from '../support/migration/sign-file.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 
 const [FIRST, SECOND] = ['archive-0001', 'archive-0002'];
@@ -132,11 +133,14 @@ test('a rollback of step 2 does not count a destroyed key as switched off', asyn
   expect(stdout).toContain('1 rolled back, 1 not rolled back');
 });
 
-test('status does not say that a destruction has skipped a key for being non-exportable', async () => {
+test('no screen or page says that a destruction has skipped a key for being non-exportable', async () => {
   const fixture = await signed();
   fixture.describe(LISTS);
   await fixture.keyferry('resume');
   expect((await fixture.keyferry('status', 'latest')).stdout).toContain('skipped: 2 left out');
+  const { stdout: page } = await fixture.keyferry('report', 'latest', '--format', 'html');
+  expect(page).toContain('"left out"');
+  expect(page).not.toContain('"non-exportable"');
 });
 
 test('an approver whose key has left the devices file gets no text to sign', async () => {
@@ -152,6 +156,17 @@ test('an approver whose key has left the devices file gets no text to sign', asy
   expect((await fixture.keyferry('approval-request', '--as', 'bert')).stderr).toContain('no longer has the key');
   rmSync(devices);
   expect(await asked()).toEqual(['anna', 'bert']);
+});
+
+test('approve does not suggest an approver whose key has left the devices file', async () => {
+  const fixture = await switchedOff();
+  await fixture.retire(4, 3, '--skip-wait');
+  fixture.write('devices.yaml', readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/ {2}bert:.*\n/, ''));
+  const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
+  signFile(fixture.dir, { key: 'anna.key', file: requests[0]?.file ?? '', signature: 'anna.sig' });
+  const { stdout } = await fixture.keyferry('approve', '--as', 'anna', '--signature', 'anna.sig');
+  expect(stdout).toContain('1 of 2 (anna); may still sign: nobody');
+  expect(stdout).not.toContain('bert');
 });
 
 test('a list of keys that is missing keeps every key of a signed run', async () => {

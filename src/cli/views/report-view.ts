@@ -1,7 +1,7 @@
 /** Shows the summary that `report` gives on a terminal. It fits on one screen, and says how to get the whole report. */
 
 import type { Overview } from '../../operations/status/overview.ts';
-import { outcomeOf, type RunRecord, retryable, verificationsOf } from '../../operations/status/run-record.ts';
+import { type RunRecord, retryable, shownOutcomeOf, verificationsOf } from '../../operations/status/run-record.ts';
 import { count, duration, quantity, time } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { isAlreadyThere, type StoredItem } from '../../records/journal/journal.ts';
@@ -41,7 +41,7 @@ async function resultLinesOf(record: RunRecord): Promise<readonly string[]> {
   const groups = new Map<string, Group>();
   for await (const stored of record.items()) {
     if (stored.state === 'pending') continue;
-    const outcome = outcomeOf(stored, word).replace('cannot leave', 'non-exportable');
+    const outcome = shownOutcomeOf(stored, record.plan, word);
     const group = groups.get(outcome) ?? { many: 0, names: [], detail: detailOf(stored) };
     groups.set(outcome, group);
     group.many += 1;

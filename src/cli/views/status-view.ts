@@ -10,6 +10,7 @@ import {
   type RecordedVerification,
   type RunRecord,
   retryable,
+  shownSkips,
   verificationsOf,
 } from '../../operations/status/run-record.ts';
 import { missedCount, missedKeys } from '../../plan/selection/missed-keys.ts';
@@ -131,14 +132,10 @@ function row(stored: StoredItem, styles: Styles, word: string | null): readonly 
 
 /** `isCalm`: no key of the whole migration needs attention. */
 function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string[] {
-  const { state, plan, counts, skippedBy } = record;
+  const { state, plan, counts } = record;
   const [starter] = record.sessions;
   const last = record.sessions.at(-1);
-  const { alreadyThere } = skippedBy;
-  // Such a run takes non-exportable keys too, so it has skipped them for other reasons.
-  const takesAnyKey = workOf(plan).isInPlace || workOf(plan).kind === 'replace';
-  const cannotLeave = takesAnyKey ? 0 : skippedBy.cannotLeave;
-  const leftOut = skippedBy.leftOut + skippedBy.cannotLeave - cannotLeave;
+  const { alreadyThere, cannotLeave, leftOut } = shownSkips(record);
   const skipped = [
     ...(alreadyThere > 0 ? [`${count(alreadyThere)} already there`] : []),
     ...(cannotLeave > 0 ? [`${count(cannotLeave)} non-exportable`] : []),

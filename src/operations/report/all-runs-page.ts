@@ -6,10 +6,10 @@ import { KeyNotes } from '../../primitives/keys/key-notes.ts';
 import { isEscrow, itemName } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
 import type { Overview } from '../status/overview.ts';
-import { lastWorkOf, type RunRecord } from '../status/run-record.ts';
+import { lastWorkOf, type RunRecord, shownOutcomeOf } from '../status/run-record.ts';
 import { wordsOf } from '../status/task-words.ts';
 import type { DeviceVerdict } from '../status/verdicts.ts';
-import { type AllRuns, allRunsCsv, resultOf, targetDeviceOf } from './all-runs.ts';
+import { type AllRuns, allRunsCsv, targetDeviceOf } from './all-runs.ts';
 import { auditSummary, missingChecks, verdictSentences } from './audit-summary.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import type { LatestItem } from './latest-items.ts';
@@ -66,8 +66,7 @@ function wavesOf(items: readonly LatestItem[]): Markup | null {
   for (const item of items) {
     const { kind, noun } = workOf(item.plan);
     if (noun === 'file' || isEscrow(item.plan) || (kind !== 'move' && kind !== 'replace')) continue;
-    const result = resultOf(item);
-    members.push({ wave: item.wave, owner: item.owner, result: result === 'cannot leave' ? 'non-exportable' : result });
+    members.push({ wave: item.wave, owner: item.owner, result: shownOutcomeOf(item.stored, item.plan, item.word) });
   }
   return waveTable(members, [], [...new Set(['moved', 'replaced', ...members.map(({ result }) => result)])]);
 }

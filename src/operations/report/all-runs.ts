@@ -99,7 +99,7 @@ const identityOf = ({ names }: MappedKey): string =>
   JSON.stringify([names.old_device, names.old_id, names.label, names.class, names.type, names.new_device]);
 
 /** The state `migrated` means only that a run has done its work on an item. This says what that work was. */
-export const resultOf = ({ stored, word }: LatestItem): string => outcomeOf(stored, word);
+const resultOf = ({ stored, word }: LatestItem): string => outcomeOf(stored, word);
 
 export function targetDeviceOf({ stored, plan }: LatestItem): string | null {
   const serial = targetKeyOf(stored)?.locator.serial;

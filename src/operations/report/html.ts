@@ -33,9 +33,10 @@ import {
   isOver,
   machineEvents,
   nothingLeft,
-  outcomeOf,
   overridesOf,
   type RunRecord,
+  shownOutcomeOf,
+  shownSkips,
   targetOf,
   verificationsOf,
   type WorkSession,
@@ -89,13 +90,13 @@ export function keyRow(stored: StoredItem, plan: PlanHead, word: string | null =
   const { item, reason, error, verification } = stored;
   const record = item.source.kind === 'key' ? item.source.record : null;
   const locator = targetOf(stored)?.locator;
-  const outcome = outcomeOf(stored, word);
+  const outcome = shownOutcomeOf(stored, plan, word);
   return {
-    style: outcome.replaceAll(' ', '-'),
+    style: outcome === 'non-exportable' ? 'cannot-leave' : outcome.replaceAll(' ', '-'),
     cells: [
       labelOf(item),
       record === null ? 'file' : keyKind(record),
-      outcome === 'cannot leave' ? 'non-exportable' : outcome,
+      outcome,
       record?.locator.id ?? '',
       typeof locator === 'object' && locator !== null && 'id' in locator ? String(locator.id) : '',
       record?.kcv ?? '',
@@ -356,8 +357,8 @@ export const sharesOf = ({
   { name: 'replaced', style: 'replaced', count: counts.replaced ?? 0 },
   { name: 'rolled back', style: 'rolled-back', count: counts.rolledBack ?? 0 },
   { name: 'already there', style: 'already-there', count: skippedBy.alreadyThere },
-  { name: 'non-exportable', style: 'cannot-leave', count: skippedBy.cannotLeave },
-  { name: 'left out', style: 'left-out', count: skippedBy.leftOut },
+  { name: 'non-exportable', style: 'cannot-leave', count: shownSkips({ plan, skippedBy }).cannotLeave },
+  { name: 'left out', style: 'left-out', count: shownSkips({ plan, skippedBy }).leftOut },
   { name: 'to do', style: 'to-do', count: counts.pending },
   { name: 'failed', style: 'failed', count: counts.failed },
   {

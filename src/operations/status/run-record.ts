@@ -383,6 +383,22 @@ export function outcomeOf(stored: StoredItem, word: string | null = null): strin
   return item.source.kind === 'key' && !item.source.record.exportable ? 'cannot leave' : 'left out';
 }
 
+/** Such a run takes non-exportable keys too, so it skips them only for other reasons. */
+const takesAnyKey = (plan: PlanHead): boolean => workOf(plan).isInPlace || workOf(plan).kind === 'replace';
+
+/** Like `outcomeOf`, for screens and pages. */
+export function shownOutcomeOf(stored: StoredItem, plan: PlanHead, word: string | null): string {
+  const outcome = outcomeOf(stored, word);
+  if (outcome !== 'cannot leave') return outcome;
+  return takesAnyKey(plan) ? 'left out' : 'non-exportable';
+}
+
+/** Like `skippedBy`, for screens and pages. */
+export function shownSkips({ plan, skippedBy }: Pick<RunRecord, 'plan' | 'skippedBy'>): RunRecord['skippedBy'] {
+  if (!takesAnyKey(plan)) return skippedBy;
+  return { ...skippedBy, cannotLeave: 0, leftOut: skippedBy.leftOut + skippedBy.cannotLeave };
+}
+
 export interface TargetView {
   readonly locator: unknown;
   readonly kcv: unknown;
