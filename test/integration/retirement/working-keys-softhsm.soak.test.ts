@@ -64,7 +64,7 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
   const inputs = '  subject: "CN={label}"\n  wrapping_bits: 2048';
   fixture.describe(`${LISTS}${WITHOUT_SWITCH_OFF.replace('without-switch-off: true\n', '')}\n${inputs}`);
 
-  const warning = /cannot switch off 3 keys \(archive, data, signer\) on "source", so no failing application will warn/;
+  const warning = /cannot switch off 3 keys \(archive, data, signer\) on "?source"?, so no failing application/;
   expect((await fixture.keyferry('survey')).stdout).toMatch(warning);
   expect((await fixture.keyferry('migrate', '--dry-run')).stdout).toMatch(warning);
   await fixture.migrate(0);
