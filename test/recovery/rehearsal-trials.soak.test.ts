@@ -71,7 +71,10 @@ const BUGS: readonly Bug[] = [
     name: 'writes the intent after the call',
     file: 'workflows/step/device-call.js',
     changes: [
-      ["await run.journal.append({ kind: 'intent'", "const intend = () => run.journal.append({ kind: 'intent'"],
+      [
+        "await run.journal.append({\n        kind: 'intent'",
+        "const intend = () => run.journal.append({ kind: 'intent'",
+      ],
       ['device.perform(run.inTime(request))', 'device.perform(run.inTime(request)).finally(intend)'],
     ],
     // The only kill comes just after the target has stored the first key, which moves alone.
