@@ -32,7 +32,7 @@ export async function unprovenKeyFinding(draft: Draft, context: PreviewContext):
   const isCopied = isPacked || facts.some((fact) => isArrivalFact(fact) && fact !== 'successor');
   const material = materialOf(record.locator, Buffer.from(salt).toString('hex'));
   if (!isCopied || material === undefined) return null;
-  const doubt = await doubtAbout(draft, record, material, context).catch(asDoubt);
+  const doubt = await doubtAbout(draft, record, material, context).catch((error) => asDoubt(error, there !== null));
   if (doubt === null) return null;
   if (doubt.isRefuted) return { level: 'block', reason: doubt.reason };
   if (there === null) return { level: 'note', reason: `its file may get a wrong public key: ${doubt.reason}` };
@@ -48,8 +48,13 @@ interface Doubt {
   readonly isRefuted?: true;
 }
 
-function asDoubt(error: unknown): Doubt {
-  if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
+/**
+ * Unknown error codes count as transient, but one key can return them for ever. That must not stop the other keys.
+ * Without a copy, a doubt would only be a note, so a transient failure then stops the plan.
+ */
+function asDoubt(error: unknown, hasCopy: boolean): Doubt {
+  if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
+  if (error.scope === 'transient' && !hasCopy) throw error;
   return { reason: error.message.replace(/\.$/, '') };
 }
 

@@ -7,6 +7,8 @@ interface NeededCalls {
   readonly mayFail?: true;
   /** True if the refusal can look like a device without session objects. The plan must then admit its doubt. */
   readonly mayPreventTrial?: true;
+  /** Words with which a screen may say what to allow, in place of the name of the call. */
+  readonly advice?: readonly string[];
 }
 
 const USES = 'ENCRYPT|DECRYPT|SIGN|VERIFY|WRAP|UNWRAP|EXTRACTABLE';
@@ -41,7 +43,11 @@ export const NEEDED_CALLS: readonly NeededCalls[] = [
       /^source C_GetAttributeValue (ALLOWED_MECHANISMS|ALWAYS_AUTHENTICATE|WRAP_WITH_TRUSTED|\w+ABLE|\w+_TEMPLATE|\w+_DATE)$/,
   },
   { why: 'nothing else shows objects of unknown classes', kinds: /^source C_FindObjectsInit any class$/ },
-  { why: 'the simulator has no other signature that could prove a P-256 key', kinds: / C_Sign ECDSA_SHA256$/ },
+  {
+    why: 'the simulator has no other signature that could prove a P-256 key',
+    kinds: / C_Sign ECDSA_SHA256$/,
+    advice: ['allow ECDSA'],
+  },
   {
     why: 'a failed trial promises nothing',
     kinds: /^(source C_WrapKey|target C_UnwrapKey) session |^target C_CreateObject session CERTIFICATE$/,

@@ -2,6 +2,8 @@
  * The sixth law: any one kind of call may be refused for good. The migration then finishes, or it stops with the name
  * of a call that it needs. No verdict is wrong. CI plays a seeded part of the kinds, and the soak tests play all.
  */
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKR, ckrName } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
@@ -35,7 +37,7 @@ test(
       const { state, screens, wrongs } = await play(MigrationFixture.copyOf(dir));
       counts[state] += 1;
       const need = NEEDED_CALLS.find(({ kinds }) => kinds.test(kind));
-      const isNamed = [...calls.refusedCalls].some((call) => screens.includes(call));
+      const isNamed = [...calls.refusedCalls, ...(need?.advice ?? [])].some((call) => screens.includes(call));
       const problems = [...wrongs];
       if (state !== 'finished' && need === undefined) problems.push('the call is not needed');
       if (state !== 'finished' && !isNamed) problems.push('no screen names the call');
@@ -50,3 +52,17 @@ test(
   },
   ONE_HOUR_MS,
 );
+
+test('a copied key whose signature fails for ever holds up no other work, and can be left behind', async () => {
+  const fixture = await smallMigration();
+  const calls = await watchCalls();
+  skipPauses();
+  calls.refusal = { kind: 'source C_Sign ECDSA_SHA256', code: 0x8000_0077 };
+  const { state, screens, wrongs } = await play(fixture);
+  expect([state, wrongs], screens).toEqual(['blocked', []]);
+  expect(screens).toMatch(/Blocked: 1 key \(web-0001\).*CKR_0x80000077.*1 stored/s);
+  fixture.write('leave.csv', 'label,by,reason\nweb-0001,Anna Berg,it no longer signs\n');
+  appendFileSync(join(fixture.dir, 'migration.yaml'), '\nleave: leave.csv\n');
+  const { code, stdout } = await fixture.keyferry('migrate', '--yes');
+  expect([code, stdout]).toEqual([4, expect.not.stringContaining('Blocked')]);
+});
