@@ -17,7 +17,7 @@
  */
 
 import type { ExaminedCopy } from '../device/receipts.ts';
-import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { failureOfKey } from '../primitives/errors/key-failure.ts';
 import { formsOfName } from '../primitives/keys/key-name.ts';
 import { type KeyRecord, type KeyRef, type Locator, USAGE_ATTRIBUTES } from '../primitives/keys/key-record.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
@@ -171,7 +171,4 @@ async function askNeeds(atRisk: ObjectAtRisk): Promise<Verdict> {
 }
 
 /** The verdict is a refusal already, so a failure with this one key only leaves a further need open. */
-function asUnreadable(error: unknown): Answer {
-  if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
-  return open('unreadable', error.message.replace(/\.$/, ''));
-}
+const asUnreadable = (error: unknown): Answer => open('unreadable', failureOfKey(error));

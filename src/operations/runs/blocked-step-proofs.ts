@@ -31,7 +31,7 @@ export async function recordProofsOfBlocked(
       return material !== undefined && (await ownershipOf({ bound, record, entry: undefined }, material)) === 'proven';
     } catch (error) {
       // The gate has used this key too, so the plan names its failure.
-      if (error instanceof KeyferryError && error.scope === 'item') return false;
+      if (error instanceof KeyferryError && error.scope !== 'run') return false;
       throw error;
     }
   };

@@ -7,12 +7,14 @@ import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import type { Gate } from '../../gate/gate.ts';
 import type { Step } from '../../playbook/model.ts';
+import { failureOfKey } from '../../primitives/errors/key-failure.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import { isKeyRef, type Locator, labelHex, labelText, renamed } from '../../primitives/keys/key-record.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import { factOf } from '../steps/gated-steps.ts';
 import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
+import { cannotCompare } from './unproven-keys.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
 type Findings = readonly Finding[];
@@ -53,23 +55,30 @@ export async function withOwnCopies(
   const isCopying = factOf(step, playbook) === 'copy' && playbook.over?.kind === 'keys';
   if (!isCopying || gate === undefined || holder === undefined || salt === null) return findings;
 
+  const isCopiedAgain = context.migration !== undefined || context.isSurvey === true;
+  const result = [...findings];
   const suspects = [...drafts.entries()].filter(([at]) => findings[at]?.some(isRenamedCopy));
   const answers = await inParallel(suspects, keysAtOnce(devices.values()), async ([at, draft]) => {
     const { like } = calls[at] ?? {};
     if (draft.record === null || !isKeyRef(like)) return [];
-    if (!(await gate.isOnlyUnderOtherName(like.device, draft.record, holder.role))) return [];
-    return [{ at, draft, call: forOwnCopy(calls[at] ?? {}) }];
+    try {
+      const isNameless = await gate.isOnlyUnderOtherName(like.device, draft.record, holder.role);
+      return isNameless ? [{ at, draft, call: forOwnCopy(calls[at] ?? {}) }] : [];
+    } catch (error) {
+      const reason = cannotCompare(failureOfKey(error));
+      result[at] = isCopiedAgain ? [{ level: 'block', reason }] : [...(result[at] ?? []), { level: 'note', reason }];
+      return [];
+    }
   });
   const nameless = answers.flat();
-  if (nameless.length === 0) return findings;
-  if (context.migration === undefined && context.isSurvey !== true) {
+  if (nameless.length === 0) return result;
+  if (!isCopiedAgain) {
     context.warnings?.add(NAMELESS_COPY_WARNING);
-    return findings;
+    return result;
   }
 
   const [ownCalls, ownDrafts] = [nameless.map(({ call }) => call), nameless.map(({ draft }) => draft)];
   const own = await previewCalls(step, ownCalls, ownDrafts, context);
-  const result = [...findings];
   const reason = `${holder.settings.name} has its material only under the name of another key, so it gets a copy of its own`;
   for (const [index, { at }] of nameless.entries()) result[at] = [...(own[index] ?? []), { level: 'note', reason }];
   return result;

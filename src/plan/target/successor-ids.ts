@@ -92,7 +92,7 @@ export async function withOwnIds(
 }
 
 function asProblem(error: unknown): OwnId {
-  if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
+  if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
   return { problem: error.message };
 }
 

@@ -6,13 +6,16 @@
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { type Material, materialOf, provesMaterial } from '../../device/proof/material.ts';
 import { FOREIGN_PUBLIC_KEY, ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { failureOfKey } from '../../primitives/errors/key-failure.ts';
 import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
 import type { Draft } from '../draft.ts';
 import { factOf, isArrivalFact } from '../steps/gated-steps.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 
 const WITHOUT_COMPARISON = 'to move it without a comparison, set "verify: weak" in the playbook';
+
+export const cannotCompare = (why: string): string =>
+  `it cannot be compared with the key that looks like its copy: ${why}`;
 
 /** Call it after the preview of the steps. Returns a finding that blocks or skips the key, a note, or null. */
 export async function unprovenKeyFinding(draft: Draft, context: PreviewContext): Promise<Finding | null> {
@@ -32,14 +35,14 @@ export async function unprovenKeyFinding(draft: Draft, context: PreviewContext):
   const isCopied = isPacked || facts.some((fact) => isArrivalFact(fact) && fact !== 'successor');
   const material = materialOf(record.locator, Buffer.from(salt).toString('hex'));
   if (!isCopied || material === undefined) return null;
-  const doubt = await doubtAbout(draft, record, material, context).catch((error) => asDoubt(error, there !== null));
+  const doubt = await doubtAbout(draft, record, material, context).catch(asDoubt);
   if (doubt === null) return null;
   if (doubt.isRefuted) return { level: 'block', reason: doubt.reason };
   if (there === null) return { level: 'note', reason: `its file may get a wrong public key: ${doubt.reason}` };
   if (playbook.verify === 'weak') return null;
   // A nightly backup must go on for the other keys.
   const level = isPacked ? 'skip' : 'block';
-  return { level, reason: `it cannot be compared with the key that looks like its copy: ${doubt.reason}` };
+  return { level, reason: cannotCompare(doubt.reason) };
 }
 
 interface Doubt {
@@ -48,15 +51,7 @@ interface Doubt {
   readonly isRefuted?: true;
 }
 
-/**
- * Unknown error codes count as transient, but one key can return them for ever. That must not stop the other keys.
- * Without a copy, a doubt would only be a note, so a transient failure then stops the plan.
- */
-function asDoubt(error: unknown, hasCopy: boolean): Doubt {
-  if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
-  if (error.scope === 'transient' && !hasCopy) throw error;
-  return { reason: error.message.replace(/\.$/, '') };
-}
+const asDoubt = (error: unknown): Doubt => ({ reason: failureOfKey(error) });
 
 async function doubtAbout(
   draft: Draft,

@@ -27,6 +27,7 @@ import { routesBetween, type ShippedName } from '../../../playbook/shipped.ts';
 import { STAGES } from '../../../playbook/stages.ts';
 import { quantity } from '../../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../../primitives/encoding/wording.ts';
+import { failureOfKey } from '../../../primitives/errors/key-failure.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { HMAC_TYPE, hasHmacType } from '../../../primitives/keys/allowed-losses.ts';
 import {
@@ -322,10 +323,7 @@ async function successorsOn(
   return successors;
 }
 
-function unreadable(error: unknown): Successor {
-  if (!(error instanceof KeyferryError) || error.scope !== 'item') throw error;
-  return { state: 'impossible', reason: error.message };
-}
+const unreadable = (error: unknown): Successor => ({ state: 'impossible', reason: failureOfKey(error) });
 
 /** `isCertified`: the old key has a certificate, so its successor `key` needs one too. */
 async function certification({ device }: BoundDevice, key: KeyRef, isCertified: boolean): Promise<Successor> {

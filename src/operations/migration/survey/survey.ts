@@ -108,10 +108,15 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
       found.find(({ route }) => route !== 'decide') ??
       withoutPlaybook(record, request) ??
       found.find(({ by, needsName }) => by !== undefined || needsName) ??
+      blockedCopy(record, request, found) ??
       withSuccessor(record, replacement(record, whyItStays(record, request, found), own.length), request);
     return { record, ...choice, concerns };
   });
 }
+
+/** A key that runs have copied needs no successor, whatever keeps a plan from finding that copy now. */
+const blockedCopy = (record: KeyRecord, { ledger }: SurveyRequest, [blocked]: readonly Choice[]): Choice | undefined =>
+  record.exportable && ledger?.find(record)?.arrival?.kind === 'copy' ? blocked : undefined;
 
 /** Devices list their keys in any order. The collator finds `a1` and `a01` equal, so the last comparison has bytes. */
 export function byName({ record: one }: SurveyedKey, { record: other }: SurveyedKey): number {
