@@ -7,6 +7,14 @@ import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 
+function swapAddresses(fixture: MigrationFixture): void {
+  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  fixture.write(
+    'devices.yaml',
+    devices.replace(/(?<=simulated\/)(source|target)/g, (name) => (name === 'target' ? 'source' : 'target')),
+  );
+}
+
 test('waves whose names give no order are listed, and the smallest comes first', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('app-', 3);
@@ -84,11 +92,7 @@ test('a swap of the addresses after "can go" is a way back, with a warning', asy
   await fixture.fill('app-', 1);
   fixture.describe('inputs: { wrapping_bits: 2048, extractable: true }');
   await fixture.migrate(0);
-  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
-  fixture.write(
-    'devices.yaml',
-    devices.replace(/(?<=simulated\/)(source|target)/g, (name) => (name === 'target' ? 'source' : 'target')),
-  );
+  swapAddresses(fixture);
   const checked = await fixture.keyferry('check');
   expect([checked.code, checked.stdout]).toEqual([0, expect.stringContaining('source and target have swapped places')]);
   const planned = await fixture.keyferry('retire', '--step', '1', '--dry-run');
@@ -98,6 +102,20 @@ test('a swap of the addresses after "can go" is a way back, with a warning', asy
   const moved = await fixture.keyferry('migrate', '--yes');
   expect([moved.code, moved.stderr]).toEqual([0, expect.stringContaining('have swapped places')]);
   await fixture.retire(0, 1);
+});
+
+test('a way back by swapped addresses needs a new plan file, and fills the escrow device too', async () => {
+  const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
+  await fixture.fill('app-', 1);
+  fixture.describe('escrow: spare\ninputs: { wrapping_bits: 2048, extractable: true }');
+  await fixture.json(0, 'migrate', '--out', 'there.plan');
+  await fixture.migrate(0, 'there.plan');
+  swapAddresses(fixture);
+  await fixture.fill('late-', 1);
+  expect((await fixture.keyferry('migrate', 'there.plan', '--yes')).stderr).toContain('[plan-devices]');
+  await fixture.json(0, 'migrate', '--out', 'back.plan');
+  await fixture.migrate(0, 'back.plan');
+  for (const name of ['target', 'spare']) expect(await fixture.labels(name)).toEqual(['app-0001', 'late-0001']);
 });
 
 test('the screens follow a renamed device, and a key that somebody deletes after step 2', async () => {
@@ -117,6 +135,7 @@ test('the screens follow a renamed device, and a key that somebody deletes after
   fixture.write('devices.yaml', devices.replace('  source:', '  yubi:').replace('simulated/source', before));
   expect((await fixture.keyferry('check')).stderr).toContain('also in migration.yaml');
   fixture.write('migration.yaml', `keyferry: 1\nmigration: leave\nfrom: yubi\nto: target\n${lines}\n`);
+  expect((await fixture.keyferry('overview')).stdout).toContain('Next: keyferry check\n');
   await fixture.keyferry('check');
   const { stdout } = await fixture.keyferry('overview');
   expect(stdout).toContain('keyferry check yubi target');

@@ -53,6 +53,10 @@ export function findMigration(ledger: Ledger, given: MigrationName): FollowedMig
   return undefined;
 }
 
+/** No migration is followed until a command has read a renamed old device. Its runs still show whose device it is. */
+export const usedMigration = (ledger: Ledger): CurrentMigration | undefined =>
+  ledger.migrations.find((each) => ledger.oldDevices.some(({ device }) => ledger.isUsedBy(device.serial, each)));
+
 function namedMigrations({ migrations }: Ledger, { name, file }: MigrationName): Ledger['migrations'] | undefined {
   if (name !== undefined) return migrations.filter((each) => each.name === name);
   if (file === undefined || !existsSync(file)) return undefined;

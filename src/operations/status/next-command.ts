@@ -19,7 +19,7 @@ import { areNumbered, namedKey } from '../../records/plans/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
 import { migrationOf, stageOf } from '../../records/plans/model.ts';
 import type { Concern, Turn } from './concern.ts';
-import type { FollowedMigration } from './followed-migration.ts';
+import { type FollowedMigration, usedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { taskAfterPlaybooks } from './open-objects.ts';
 import type { OpenWork } from './open-work.ts';
@@ -270,11 +270,18 @@ export function nextOfPlaybooks(known: KnownRuns, places: Places, concerns: read
     concerns.find((concern) => concern.turn === turn && concern.command !== null)?.command ?? undefined;
   return (
     commandAt('now') ??
+    checkOfRenamedDevice(known) ??
     verification(known, places) ??
     commandAt('compared') ??
     commandAt('last') ??
     retiringPlaybook(known, places)
   );
+}
+
+/** The records have only the former name of the device, so no command that they suggest would find it. */
+function checkOfRenamedDevice({ ledger }: KnownRuns): string | undefined {
+  const migration = usedMigration(ledger);
+  return migration?.choices === undefined ? undefined : `check${fileOption(migration.file)}`;
 }
 
 /** Returns the command for copies that nobody has compared since their run, with `verify` or `check`. */

@@ -8,7 +8,7 @@ import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.t
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
-import { type FollowedMigration, findMigration } from './followed-migration.ts';
+import { type FollowedMigration, findMigration, usedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
 import { nextOfPlaybooks } from './next-command.ts';
@@ -104,11 +104,8 @@ export function overviewOf(runs: KnownRuns): Overview {
   };
 }
 
-/** No migration is followed until a command has read a renamed old device. Its runs still show whose device it is. */
 function waitingDaysOf(ledger: Ledger, followed: FollowedMigration | undefined): number | undefined {
-  const migration =
-    followed ??
-    ledger.migrations.find((each) => ledger.oldDevices.some(({ device }) => ledger.isUsedBy(device.serial, each)));
+  const migration = followed ?? usedMigration(ledger);
   return migration?.choices === undefined ? WAITING_DAYS : migration.choices.daysOfStep3;
 }
 
