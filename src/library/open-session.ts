@@ -25,6 +25,7 @@ import { bindPlaybook } from '../operations/runs/bound-playbook.ts';
 import { cancelRun } from '../operations/runs/cancel-run.ts';
 import { aroundRun, comparedJson, withComparison } from '../operations/runs/compare-run.ts';
 import { continueRun } from '../operations/runs/continue-run.ts';
+import { withoutLeftApprovers } from '../operations/runs/present-approvers.ts';
 import { keyListOf, planFor, withReadyRun } from '../operations/runs/ready-run.ts';
 import { keysToRetry } from '../operations/runs/retry-run.ts';
 import { nothingToRollBack, owesManifest, rollbackJson, withRollback } from '../operations/runs/roll-back-run.ts';
@@ -225,7 +226,11 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
     evidence: (given) => call(given ?? {}, ({ caller }) => evidenceOf(caller, home, given)),
     runs: ({ unfinished } = {}) =>
       call({}, async () => (await listedRuns(home)).filter(({ isFinished }) => unfinished !== true || !isFinished)),
-    status: (name) => call({}, async () => asJson(statusJson(await recordOf(home, await findRun(home, name))))),
+    status: (name) =>
+      call({}, async (_call, options) => {
+        const record = await recordOf(home, await findRun(home, name));
+        return asJson(statusJson(await withoutLeftApprovers(record, options)));
+      }),
     report: (name) =>
       call({}, async () =>
         readRun(home, await findRun(home, name), (stored, isOwned) =>

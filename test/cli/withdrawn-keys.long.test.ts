@@ -166,7 +166,24 @@ test('approve does not suggest an approver whose key has left the devices file',
   signFile(fixture.dir, { key: 'anna.key', file: requests[0]?.file ?? '', signature: 'anna.sig' });
   const { stdout } = await fixture.keyferry('approve', '--as', 'anna', '--signature', 'anna.sig');
   expect(stdout).toContain('1 of 2 (anna); may still sign: nobody');
+  expect(stdout).toMatch(/no longer has enough approvers.*Next: keyferry cancel/s);
   expect(stdout).not.toContain('bert');
+  const status = (await fixture.keyferry('status')).stdout;
+  expect(status).toMatch(/may still sign: nobody.*Next: keyferry cancel/s);
+  expect(status).not.toMatch(/bert|nobody has signed/);
+  expect(await fixture.json(0, 'status')).toMatchObject({ approvals: [{ mayStillSign: [] }] });
+});
+
+test('status calls a step approved only while the devices file has the keys of its signers', async () => {
+  const fixture = await signed();
+  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+  fixture.write('devices.yaml', devices.replace(/ {2}bert:.*\n/, ''));
+  expect((await fixture.keyferry('status')).stdout).toMatch(
+    /No longer approved.*bert has signed.*Next: keyferry cancel/s,
+  );
+  fixture.write('devices.yaml', devices);
+  expect((await fixture.keyferry('status')).stdout).toMatch(/Approved: .*anna, bert.*Next: keyferry resume/s);
+  expect((await fixture.keyferry('report', '--format', 'html')).stdout).not.toContain('nobody has signed');
 });
 
 test('a list of keys that is missing keeps every key of a signed run', async () => {

@@ -4,6 +4,7 @@ import { overviewIn } from '../../operations/migration/evidence/read-overview.ts
 import { findRun, shortName } from '../../operations/project/find-run.ts';
 import { recordOf, withRecord } from '../../operations/project/read-run.ts';
 import { progressJson } from '../../operations/report/json.ts';
+import { withoutLeftApprovers } from '../../operations/runs/present-approvers.ts';
 import { isForWorkers, isOver, type RunRecord } from '../../operations/status/run-record.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { verbsOf } from '../../records/plans/work.ts';
@@ -38,7 +39,8 @@ export async function status(
   const run = await findRun(options.home, requestedRun);
   const screen = createScreen(shell.io);
   if (options.watch) await watch(shell, run, options);
-  await withRecord(options.home, run, async (record) => {
+  await withRecord(options.home, run, async (stored) => {
+    const record = await withoutLeftApprovers(stored, options);
     if (options.json) return await showStatusJson(screen, record, options.items);
     const whole = await overviewIn(options.home);
     await showStatus(screen, record, { hasItems: options.items, name: await shortName(options.home, run), whole });

@@ -1,6 +1,12 @@
 /** Shows approvals: what the run waits for, who has signed, when the request expires, and what to do next. */
 
-import { actionOf, approvalJson, mayStillSign, type PlanSteps } from '../../operations/report/approval-json.ts';
+import {
+  actionOf,
+  approvalJson,
+  mayStillSign,
+  type PlanSteps,
+  whyUnapprovable,
+} from '../../operations/report/approval-json.ts';
 import type { PlanApprovalDocument } from '../../operations/report/documents.ts';
 import { quantity, time } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
@@ -31,6 +37,8 @@ export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: St
   const until = time(request.expiresAt);
   if (state === 'granted') return styles.dim(`Step ${step} was approved by ${escapeControls(approvers.join(', '))}`);
   if (state === 'expired') return `${styles.yellow('Not approved in time')}: step ${step}, until ${until}`;
+  if (state === 'approved' && whyUnapprovable(record, plan) !== null)
+    return `${styles.yellow('No longer approved')}: step ${step}`;
   if (state === 'approved')
     return `${styles.green('Approved')}: step ${step}, by ${escapeControls(approvers.join(', '))}, which must start before ${until}`;
   const signers = approvers.length === 0 ? 'nobody yet' : escapeControls(approvers.join(', '));
@@ -38,6 +46,12 @@ export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: St
     `${styles.yellow('Waits for approval')} of step ${step} until ${until}: ${approvers.length} of ${request.quorum} ` +
     `(${signers}); may still sign: ${escapeControls(mayStillSign(record, plan).join(', ') || 'nobody')}`
   );
+}
+
+/** Returns null if all steps can still get their signatures. */
+export function restartAdvice(records: readonly ApprovalRecord[], plan: PlanSteps): string | null {
+  const [why] = records.flatMap((record) => whyUnapprovable(record, plan) ?? []);
+  return why === undefined ? null : `${escapeControls(why)} End the run, start it again, and collect new signatures.`;
 }
 
 export class ApprovalView {
@@ -132,10 +146,13 @@ export class ApprovalView {
     await this.#screen.result(
       `${styles.green('Recorded:')} ${escapeControls(approver)} approves step ${escapeControls(request.step)}, ${Math.min(approvers.length, request.quorum)} of ${request.quorum}.`,
     );
-    if (isUnsigned(record)) {
-      await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);
-      await this.#nextSignature(to.run, mayStillSign(record, to.plan));
-    } else if (to.isOwned) await this.#screen.result('The waiting process continues by itself.');
+    const advice = restartAdvice([record], to.plan);
+    if (isUnsigned(record) || advice !== null) await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);
+    if (advice !== null) {
+      await this.#screen.result(advice);
+      await this.#screen.next(`cancel ${to.run}`);
+    } else if (isUnsigned(record)) await this.#nextSignature(to.run, mayStillSign(record, to.plan));
+    else if (to.isOwned) await this.#screen.result('The waiting process continues by itself.');
     else {
       const keys = quantity(to.plan.summary.move, 'key');
       if (workOf(to.plan).kind === 'destroy')

@@ -7,6 +7,7 @@ import {
   isForWorkers,
   isOver,
   machineEvents,
+  presentReason,
   type RecordedVerification,
   type RunRecord,
   retryable,
@@ -25,7 +26,7 @@ import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import type { Cell } from '../terminal/table.ts';
-import { approvalLine } from './approval-view.ts';
+import { approvalLine, restartAdvice } from './approval-view.ts';
 import { LABEL, labelOfItem, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';
 import { countsText, leftoverLines, reportCommand } from './run-view.ts';
 
@@ -91,7 +92,9 @@ export async function showStatus(
   }
   if (isForWorkers(record))
     await screen.result('If a worker is running on another machine, it continues the run within a minute.');
-  const next = nextCommand(record, { approvals, run: name });
+  const advice = isOver(record.state) ? null : restartAdvice(approvals, record.plan);
+  if (advice !== null) await screen.result(advice);
+  const next = advice === null ? nextCommand(record, { approvals, run: name }) : `cancel ${name}`;
   await screen.result(wholeText(whole, styles));
   if (next !== null) await screen.next(next);
   if (whole.concerns.length > 0) await screen.next('overview');
@@ -142,11 +145,12 @@ function summaryText(record: RunRecord, styles: Styles, isCalm: boolean): string
     ...(leftOut > 0 ? [`${count(leftOut)} left out`] : []),
   ];
   const verified = verificationsOf(record).at(-1);
+  const reason = presentReason(record);
   const paint = state === 'done' ? styles.green : state === 'failed' ? styles.red : styles.yellow;
   const lines = [
     `${styles.bold(`Run ${record.run}`)}  ${escapeControls(plan.title)}`,
     `  ${paint(state)}, started ${time(record.startedAt)}, ${duration(record.seconds)} at work`,
-    ...(record.reason === null ? [] : [`  reason: ${escapeControls(record.reason)}`]),
+    ...(reason === null ? [] : [`  reason: ${escapeControls(reason)}`]),
     ...(isOver(state) || record.isOwned || typeof last?.lostAt !== 'number'
       ? []
       : [`  last sign of life: ${time(last.lostAt)}`]),

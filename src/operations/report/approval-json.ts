@@ -10,6 +10,18 @@ export function mayStillSign({ approvers }: ApprovalRecord, plan: Pick<PlanHead,
   return Object.keys(plan.approvers).filter((name) => !approvers.includes(name));
 }
 
+/** `plan` lacks the approvers who have left. Returns null if the step can still get its signatures. */
+export function whyUnapprovable(record: ApprovalRecord, plan: Pick<PlanHead, 'approvers'>): string | null {
+  const { state, approvers, request } = record;
+  if (state === 'granted') return null;
+  const gone = approvers.find((name) => !Object.hasOwn(plan.approvers, name));
+  if (gone !== undefined && state !== 'expired')
+    return `The devices file no longer has the key with which ${gone} has signed, so that signature does not count.`;
+  return Object.keys(plan.approvers).length < request.quorum
+    ? 'The devices file no longer has enough approvers of this run.'
+    : null;
+}
+
 export function actionOf(step: string, plan: PlanSteps): string {
   const lines = [...plan.prepare, ...plan.each, ...(plan.afterEach ?? []), ...plan.finally];
   return lines.find(({ id }) => id === step)?.do ?? '';

@@ -34,6 +34,7 @@ import {
   machineEvents,
   nothingLeft,
   overridesOf,
+  presentReason,
   type RunRecord,
   shownOutcomeOf,
   shownSkips,
@@ -211,7 +212,7 @@ function attentionOf(record: RunRecord, { failed, notes: keyNotes }: KeyFacts, w
   const problems = [
     ...(state === 'done' || state === 'rolled-back' || isOwned
       ? []
-      : [`The run is ${state}${record.reason === null ? '' : `: ${record.reason}`}.`]),
+      : [`The run is ${[state, presentReason(record) ?? []].flat().join(': ')}.`]),
     ...(counts.pending > 0 && !isOwned ? [`${keys(counts.pending)} were not processed.`] : []),
     ...(verified !== undefined && verified.different > 0 && counts.needsAttention > 0
       ? [

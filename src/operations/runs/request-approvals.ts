@@ -14,11 +14,11 @@ import { type ApprovalRecord, statementText } from '../../records/approvals/stat
 import { openRunStore } from '../../records/journal/run-store.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import type { SessionOptions } from '../caller.ts';
-import { readDevicesFile } from '../project/read-devices.ts';
-import { readRun, withDevicesOf } from '../project/read-run.ts';
+import { readRun } from '../project/read-run.ts';
 import { mayStillSign } from '../report/approval-json.ts';
 import { planOfOpenRun } from './approve-run.ts';
 import { pinnedPlaybook } from './bound-playbook.ts';
+import { presentKeysOf } from './present-approvers.ts';
 
 /** If another process owns the run, that process has this long to replace an expired request. */
 const RENEWAL_MS = 10_000;
@@ -62,18 +62,6 @@ export async function requestApprovals(
       },
     );
   throw new KeyferryError('approval-refused', `${as ?? 'Every approver'} has already signed for run ${run}.`);
-}
-
-/** Returns the SHA-256 of the approvers' keys. A request needs no devices file, so the list is empty without one. */
-async function presentKeysOf(run: string, options: SessionOptions): Promise<readonly string[]> {
-  const silent = { mention: async (): Promise<void> => undefined };
-  const { devices } = await readRun(options.home, run, (journal) => withDevicesOf(silent, options, journal));
-  try {
-    return Object.values((await readDevicesFile(devices)).approvers).map(({ spkiSha256 }) => spkiSha256);
-  } catch (error) {
-    if (error instanceof KeyferryError) return [];
-    throw error;
-  }
 }
 
 /** Returns the requests that still need signatures. Rejects with `approval-refused` if there are none. */

@@ -4,7 +4,7 @@
  */
 
 import { isKeyRef, labelText } from '../../primitives/keys/key-record.ts';
-import { type Approvals, readApprovals } from '../../records/approvals/state.ts';
+import { type Approvals, currentApprovals, readApprovals } from '../../records/approvals/state.ts';
 import {
   type DeviceModel,
   type Entry,
@@ -351,6 +351,12 @@ function outputTexts(journal: Journal, item: number): Record<string, string> {
   }
   if (texts.public_key_file !== undefined) texts.publicKey = texts.public_key_file;
   return texts;
+}
+
+/** The reason of a waiting run counts the signatures at its last stop, so the approvals replace it once there are any. */
+export function presentReason({ state, reason, approvals }: RunRecord): string | null {
+  const isSigned = currentApprovals(approvals).some((each) => each.state !== 'granted' && each.approvers.length > 0);
+  return state === 'waiting' && isSigned ? null : reason;
 }
 
 /** Returns the reasons with which operators have overridden the gate, in the run and in its rollbacks. */
