@@ -353,7 +353,7 @@ function outputTexts(journal: Journal, item: number): Record<string, string> {
   return texts;
 }
 
-/** The reason of a waiting run counts the signatures at its last stop, so the approvals replace it once there are any. */
+/** The reason of a waiting run counts the signatures at its last stop, so any signature may have outdated it. */
 export function presentReason({ state, reason, approvals }: RunRecord): string | null {
   const isSigned = currentApprovals(approvals).some((each) => each.state !== 'granted' && each.approvers.length > 0);
   return state === 'waiting' && isSigned ? null : reason;
