@@ -203,6 +203,67 @@ describe('into another Vault', () => {
   });
 });
 
+describe('an AES key that is deleted and created again', () => {
+  function recreate(fixture: Fixture): void {
+    fixture.vault('source', (engine) => engine.update('orders', () => null));
+    fixture.create('orders', 2);
+  }
+
+  async function planned(target: string, lines: string, ...command: string[]): Promise<Fixture> {
+    const fixture = new Fixture(target, lines);
+    fixture.create('orders', 2);
+    fixture.create('other', 1);
+    fixture.write('keys.csv', 'label\norders:v2\nother\n');
+    await fixture.json(0, ...command, '--out', 'move.plan');
+    recreate(fixture);
+    return fixture;
+  }
+
+  test.each([
+    ['pkcs11', ''],
+    ['pkcs11', 'keys: keys.csv'],
+    ['vault', ''],
+  ])('is refused in every version by the saved plan of a migration to %s with "%s"', async (target, lines) => {
+    const fixture = await planned(target, lines, 'migrate');
+    const refused = await fixture.migrate(3, 'move.plan');
+    expect(refused.stages[0]?.blocked[0]?.reason).toContain('another key now has');
+    expect((await fixture.labels('target')).filter((label) => label.startsWith('o'))).toEqual(['other']);
+
+    await fixture.json(0, 'migrate', '--out', 'again.plan');
+    await fixture.keyferry('migrate', 'again.plan', '--yes');
+    expect(await fixture.labels('target')).toContain('orders:v2');
+  });
+
+  test.each(['pkcs11', 'vault'])('is refused by a resumed run to %s', async (target) => {
+    const fixture = new Fixture(target);
+    fixture.create('orders', 2);
+    const signals = [{ signal: 'SIGKILL', kind: 'outcome', nth: 1 }] as const;
+    const killed = await startCli(['migrate', '--yes'], { cwd: fixture.dir, signals }).result;
+    expect(killed.signal).toBe('SIGKILL');
+    recreate(fixture);
+    const { code, stdout, stderr } = await fixture.keyferry('resume');
+    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('has different key material')]);
+    expect((await fixture.labels('target')).filter((label) => label.startsWith('orders'))).toEqual([]);
+  });
+
+  test.each(['pkcs11', 'vault'])('keeps its only copy on %s in a rollback', async (target) => {
+    const fixture = new Fixture(target);
+    fixture.create('orders', 2);
+    const { runs } = await fixture.migrate(0);
+    recreate(fixture);
+    const { stdout, stderr } = await fixture.keyferry('rollback', runs[0]?.run ?? '', '--yes');
+    expect(stdout + stderr).toContain('has different key material');
+    expect(await fixture.labels('target')).toEqual(expect.arrayContaining(['orders', 'orders:v2']));
+  });
+
+  test('is refused by the saved plan of a playbook', async () => {
+    const fixture = await planned('vault', '', 'plan', 'vault-to-vault');
+    const { stdout } = await fixture.keyferry('run', 'move.plan', '--yes', '--items');
+    expect(stdout).toContain('another key now has');
+    expect(fixture.materials('target', 'orders')).toBeUndefined();
+  });
+});
+
 describe('verify between two Vaults', () => {
   test('compares the later versions too', async () => {
     const fixture = new Fixture('vault');

@@ -16,6 +16,14 @@ const WEAKER_COPY = ['delete target', 'run hsm-to-hsm -i allow_lost=encrypt,sign
 
 export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
   {
+    name: 'an AES key in Vault is replaced after the plan was saved',
+    theme: 'from-vault',
+    victim: 'aes',
+    start: 0,
+    steps: ['plan', 'replace source', 'migrate saved.plan --allow-plaintext --cut-over'],
+    left: 2,
+  },
+  {
     name: 'a copy is replaced by a namesake before the retirement',
     theme: 'move',
     victim: 'aes',

@@ -135,7 +135,7 @@ export function versionsOf(policy: Policy): TransitKey[] {
     const { isPublic, ...name } = identityOf(policy.name, version, index === 0);
     const family =
       index > 0
-        ? { versionOf: first }
+        ? { versionOf: first, versionCreatedAt: createdAt(policy, version) }
         : { versions: { oldest, latest: policy.latest_version, createdAt: createdAt(policy, oldest) } };
     const key = { ...kind, ...name, policy, version, declared: family };
     if (isPublic) return { ...key, class: 'public', attributes: { wrap: true } };

@@ -44,6 +44,8 @@ export interface StoredKey extends KeyName {
 export interface KeyDeclarations {
   /** Set for a later version of a key that has several: the label of its oldest version. */
   readonly versionOf?: string | undefined;
+  /** Set for a later version: when it was created, in any form. The oldest version has this in `versions`. */
+  readonly versionCreatedAt?: string | undefined;
   /** Set for the oldest version of a key that can have several. */
   readonly versions?: Versions | undefined;
   /** Set for a generic secret that is meant for HMACs with one hash, for example `sha256`. */

@@ -186,6 +186,7 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
       ...(curve === undefined ? {} : { curve }),
       ...(unusableState === undefined ? {} : { unusableState }),
       ...(key.declared?.versionOf === undefined ? {} : { versionOf: key.declared.versionOf }),
+      ...(key.declared?.versionCreatedAt === undefined ? {} : { versionCreatedAt: key.declared.versionCreatedAt }),
       ...(key.declared?.versions === undefined ? {} : { versions: key.declared.versions }),
       ...(key.declared?.hmacHash === undefined ? {} : { hmacHash: key.declared.hmacHash }),
       kcv: null,

@@ -18,6 +18,7 @@ import {
   locatorName,
   shownName,
 } from '../../primitives/keys/key-record.ts';
+import { isCreatedAnew } from '../../primitives/keys/recognise-key.ts';
 import { HIDDEN, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../records/plans/model.ts';
@@ -172,6 +173,8 @@ function arrivedKey({ steps }: Scope, { each }: Playbook): ArrivedCopy {
 const saltOf = (head: Pick<PlanHead, 'salt' | 'fingerprinted'>): Uint8Array | null =>
   head.fingerprinted ? new Uint8Array(Buffer.from(head.salt, 'hex')) : null;
 
+export const OTHER_KEY = 'another key now has its class, type, id and label';
+
 interface Change {
   readonly text: string;
   /**
@@ -208,12 +211,11 @@ async function compareKeys(
       const text = key.isAmbiguous
         ? 'another object has the same class, type, id and label, and the two cannot be told apart'
         : keyDifference(record, key.record, playbook.each);
-      return text === null ? null : { text, isSameKey: !key.isAmbiguous };
+      return text === null ? null : { text, isSameKey: !key.isAmbiguous && !isCreatedAnew(record, key.record) };
     }
     const namesake = byName.get(locatorName(record.locator));
     if (namesake === undefined) return { text: 'it is no longer on the device', isSameKey: true };
-    if (!mayBe(record, namesake))
-      return { text: 'another key now has its class, type, id and label', isSameKey: false };
+    if (!mayBe(record, namesake)) return { text: OTHER_KEY, isSameKey: false };
     unmatched.delete(locatorDigest(namesake.locator));
     return { text: 'it has lost the uses by which keyferry recognises it', isSameKey: true };
   });
@@ -227,6 +229,7 @@ const mayBe = (planned: KeyRecord, { locator, kcv }: KeyRecord): boolean =>
 
 /** Returns how the key has changed for these steps, or null if it has not. */
 export function keyDifference(planned: KeyRecord, record: KeyRecord, steps: readonly Step[]): string | null {
+  if (isCreatedAnew(planned, record)) return OTHER_KEY;
   const changes: string[] = [];
   const compare = (name: string, was: unknown, is: unknown): void => {
     if (was !== is) {

@@ -7,7 +7,7 @@ import { newNameInWords, PREPARED_COLUMN, USAGE_COLUMN } from '../../records/pla
 import { mayExpose, promisedItems, type SavedStage } from '../../records/plans/migration-plan.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { releaseField } from '../../records/plans/release-field.ts';
-import { fileDifference, keyDifference } from './compare-inventory.ts';
+import { fileDifference, keyDifference, OTHER_KEY } from './compare-inventory.ts';
 import type { Pin } from './pin.ts';
 
 const APPEARED = { action: 'skip', reason: SKIP_REASONS.appeared, causes: [{ code: 'appeared' }] } as const;
@@ -70,7 +70,7 @@ function objectionTo(item: PlanItem, savedItems: SavedItems, steps: readonly Ste
   const saved = savedItems.byKey.get(item.key);
   if (saved === undefined) {
     savedItems.names ??= new Set(savedItems.all.map(nameOf));
-    return savedItems.names.has(nameOf(item)) ? changed('another key now has its class, type, id and label') : APPEARED;
+    return savedItems.names.has(nameOf(item)) ? changed(OTHER_KEY) : APPEARED;
   }
   if (item.action === 'block') return null;
   if (!savedItems.promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);

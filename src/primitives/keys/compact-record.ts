@@ -108,6 +108,7 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     compact,
     isLogin !== undefined && { isLogin },
     versionOf !== undefined && { versionOf },
+    record.versionCreatedAt !== undefined && { versionCreatedAt: record.versionCreatedAt },
     versions !== undefined && { versions },
     restrictions !== undefined && { restrictions },
     traits !== undefined && { traits: sharedTraits(traits) },

@@ -295,6 +295,8 @@ export interface KeyRecord {
   readonly expiresAt?: string;
   /** Set for a later version of a key that has several: the label of its oldest version. */
   readonly versionOf?: string;
+  /** Set for a later version: when it was created, in any form. The oldest version has this in `versions`. */
+  readonly versionCreatedAt?: string;
   /** Set for the oldest version of a key that can have several. */
   readonly versions?: Versions;
   /** The crypto users who own the key, and those with whom it is shared. Only if `read` was asked for it. */

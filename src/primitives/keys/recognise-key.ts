@@ -3,7 +3,7 @@
  * ids, and a restored device gets another serial number, so a name counts only where nothing better is known.
  */
 import type { Fingerprint } from './fingerprint.ts';
-import { isOtherKcv, type Locator } from './key-record.ts';
+import { isOtherKcv, type KeyRecord, type Locator } from './key-record.ts';
 
 /**
  * - same: the material proves it, or the name is unchanged and nothing contradicts the record.
@@ -55,6 +55,17 @@ export function confirmKey(recorded: KeySigns, present: KeySigns, proof: boolean
   if (answer !== 'same') return answer === 'other' ? false : null;
   return provenBy(recorded, present, proof) ?? (recorded.kcv && recorded.kcv === present.kcv ? true : null);
 }
+
+/** An AES key in Vault has neither a fingerprint nor a KCV, so only its time of creation tells it from a namesake. */
+export const isKnownByCreation = (planned: KeyRecord): boolean =>
+  planned.locator.fingerprint === null && creationOf(planned) !== undefined;
+
+/** `present` has the name of the planned key. */
+export const isCreatedAnew = (planned: KeyRecord, present: KeyRecord): boolean =>
+  isKnownByCreation(planned) && compare(creationOf(planned), creationOf(present)) === false;
+
+const creationOf = ({ versions, versionCreatedAt }: KeyRecord): string | undefined =>
+  versions?.createdAt ?? versionCreatedAt;
 
 const provenBy = (recorded: KeySigns, present: KeySigns, proof: boolean | null): boolean | null =>
   proof ?? compareMaterials(recorded, present) ?? compare(recorded.permanentId, present.permanentId);

@@ -6,6 +6,7 @@ import type { Playbook, Scope } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import { isCreatedAnew, isKnownByCreation } from '../../primitives/keys/recognise-key.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -50,7 +51,10 @@ export async function readSource(run: ItemRun, record: KeyRecord): Promise<Sourc
   const methods = planned === null ? FINGERPRINT_METHODS : [planned.method];
   const fingerprint = await withRetry(run.clock, () => device.fingerprint({ key: ref, salt: run.salt, methods }));
   const isRetired = fingerprint === null && switchesOffUses(run.playbook);
-  if (planned !== null && !isRetired && !sameFingerprint(planned, fingerprint)) {
+  const isOther = isKnownByCreation(record)
+    ? isCreatedAnew(record, await withRetry(run.clock, () => device.read(ref)))
+    : planned !== null && !isRetired && !sameFingerprint(planned, fingerprint);
+  if (isOther) {
     const message = `the key "${shownName(record)}" on ${settings.name} has different key material than when the plan was made`;
     throw new KeyferryError('key-stale', message, { device: settings.name });
   }
