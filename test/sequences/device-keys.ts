@@ -131,6 +131,13 @@ export const deleteFromHsm = (stateDir: string, label: string): void =>
 export const switchOnInHsm = (stateDir: string, label: string, use: keyof typeof USES = 'decrypt'): void =>
   rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags | USES[use] })));
 
+/** Lets the public key with this label encrypt and wrap, and leaves its private key as it is. */
+export const switchOnPublicKey = (stateDir: string, label: string): void =>
+  rewrite(stateDir, label, (object) => {
+    const uses = object.class === CKO.PUBLIC_KEY ? FLAG.ENCRYPT | FLAG.WRAP : 0;
+    return packObject(Object.assign(object, { flags: object.flags | uses }));
+  });
+
 export const switchOffInHsm = (stateDir: string, label: string, use: keyof typeof USES = 'decrypt'): void =>
   rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags & ~USES[use] })));
 

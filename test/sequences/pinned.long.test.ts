@@ -6,6 +6,7 @@ import { CONTRADICTIONS, PINNED_SEQUENCES } from './pinned-sequences.ts';
 import { PLANTED_FAULTS } from './planted-faults.ts';
 import { DESTRUCTIONS, MIGRATION_FAULTS } from './planted-migration-faults.ts';
 import { Player } from './player.ts';
+import { THEMES } from './themes.ts';
 
 const player = new Player();
 afterAll(() => player.remove());
@@ -46,6 +47,23 @@ describe('sequences of commands and accidents', () => {
       steps: [...steps, 'resume retire', 'check'],
     } as const;
     expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 1 });
+  });
+
+  it('asks for no row in the list of keys when a copied key only has a listed file to convert', async () => {
+    const steps = ['edit keys remove aes', 'edit manifest add order', 'edit row order aes'];
+    const sequence = { theme: 'files', victim: 'fixed-aes', start: 3, steps } as const;
+    expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 0 });
+  });
+
+  it.each([
+    { step: 1, start: 4, byHand: ['let wrap payments-rsa'] },
+    { step: 2, start: 5, byHand: [] },
+  ])('copies an RSA key that only decrypts again if the target is lost after step $step', async ({ start, byHand }) => {
+    const theme = THEMES['to-fips'];
+    const referee = await player.begin(theme);
+    await player.continue(referee, [...theme.recipe.slice(0, start), 'empty target', 'finish'], 'rsa');
+    expect(referee.canGo).toBe(true);
+    expect(referee.fixture.transcript.filter((line) => line.startsWith('let wrap'))).toEqual(byHand);
   });
 
   it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {

@@ -5,10 +5,10 @@
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Said } from '../support/cli/cli-in-process.ts';
-import { switchOnInHsm } from './device-keys.ts';
+import { switchOnInHsm, switchOnPublicKey } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
 import type { Operator } from './operator.ts';
-import { editPapers } from './papers.ts';
+import { editPapers, newLabelOf } from './papers.ts';
 import type { Referee } from './referee.ts';
 import { isToken } from './stores.ts';
 import { type KeyName, labelOf, MIGRATE_ALL } from './themes.ts';
@@ -51,7 +51,7 @@ export async function followScreens(referee: Referee, operator: Operator, habits
   referee.require('no-progress', ['The screens do not lead to a check that lets the old device go.']);
 }
 
-const BY_HAND = /^(edit|discard|switch on|let encrypt|put back) (.*)/;
+const BY_HAND = /^(edit|discard|switch on|let encrypt|let wrap|put back) (.*)/;
 
 function doByHand(fixture: Fixture, step: string): void {
   const [, verb, subject = ''] = BY_HAND.exec(step) ?? [];
@@ -59,6 +59,7 @@ function doByHand(fixture: Fixture, step: string): void {
   if (verb === 'discard') rmSync(subject);
   if (verb === 'switch on') switchOnInHsm(fixture.path('source'), subject, subject.endsWith('ec') ? 'sign' : 'decrypt');
   if (verb === 'let encrypt') switchOnInHsm(fixture.path('target'), subject, 'encrypt');
+  if (verb === 'let wrap') switchOnPublicKey(fixture.path('target'), subject);
   if (verb === 'put back') putBack(subject);
 }
 
@@ -114,6 +115,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (!steps.some((step) => step.startsWith('keyferry rollback'))) {
     for (const label of new Set(screen.match(ONLY_DECRYPTS))) steps.push(`let encrypt ${label}`);
+    for (const name of theme.keys) if (says(name, WEAK_PUBLIC_KEY)) steps.push(`let wrap ${newLabelOf(papers, name)}`);
     for (const path of new Set(screen.match(FILE_OF_LOST_DEVICE))) steps.push(`put back ${path}`);
   }
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
@@ -140,6 +142,7 @@ const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this comm
 const ALLOWED_LOSSES = /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
 const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the device/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;
+const WEAK_PUBLIC_KEY = /its public key on \S+ cannot encrypt, wrap; switch that on with the tool of the device/;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
 const FILE_OF_LOST_DEVICE = /(?<=no open device has the serial .* give )\S+(?=\.original its old name)/g;
 const FILE_IN_THE_WAY =

@@ -44,6 +44,8 @@ export interface OpenObject extends TaskObject {
   readonly obstacle?: TaskKind | undefined;
   /** True if the objection holds up only the destruction, so that the wave of the key can go on. */
   readonly isSettled?: true;
+  /** True if a check has cleared the key for its copy, so that only the work on its listed files is left. */
+  readonly isCleared?: true;
   /** Absent for other objects, and for keys of which only the name is known. */
   readonly key?: OpenKey;
 }
@@ -86,7 +88,7 @@ export function* recordedObjects(
   if (migration.old === undefined) return;
   const { serial } = migration.old.device;
   for (const key of places.keys) {
-    if (isUndecided(key, serial) && !isSettled(key, ledger, migration)) yield recordedKey(key, ledger);
+    if (isUndecided(key, serial) && !isSettled(key, ledger, migration)) yield unsettledKey(key, ledger);
     else if (isLeftWithResults(key.entry, ledger, migration)) yield { ...recordedKey(key, ledger), objection: null };
     else if (key.entry.untriedFile !== undefined && isUndecided(key, serial))
       yield { ...recordedKey(key, ledger), objection: key.entry.untriedFile, isSettled: true };
@@ -129,7 +131,14 @@ const isLeftWithResults = (entry: KeyEntry, ledger: Ledger, { old, choices }: Fo
 
 const FINISHED: readonly Place[] = ['moved', 'replaced', 'retired'];
 
-function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migration: FollowedMigration): boolean {
+function isSettled(key: PlacedKey, ledger: Ledger, migration: FollowedMigration): boolean {
+  // A key that is switched off cannot decrypt its files for a conversion any more.
+  const isOpen = (file: ListedFile): boolean =>
+    file.place === 'ready' || (!isOff(key.entry.decryption) && awaitsConversion(file, ledger, migration));
+  return isCleared(key, ledger) && !ledger.filesOf(key.entry).some(isOpen);
+}
+
+function isCleared({ entry, place, arrival }: PlacedKey, ledger: Ledger): boolean {
   // A key that an application still uses needs only a step of its retirement again.
   const isObjected = entry.objection !== undefined && entry.objection.finding !== 'in-use';
   // A run fails for a key that somebody has deleted, and no later check can clear that key.
@@ -139,11 +148,13 @@ function isSettled({ entry, place, arrival }: PlacedKey, ledger: Ledger, migrati
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
   const arrivedAt = entry.arrival?.at ?? entry.receipt?.at ?? 0;
   // No check can be newer than a date in the future. The retirement compares the key again in any case.
-  const isCompared = (isInFuture(arrivedAt) ? 0 : arrivedAt) <= checkedAt;
-  // A key that is switched off cannot decrypt its files for a conversion any more.
-  const isOpen = (file: ListedFile): boolean =>
-    file.place === 'ready' || (!isOff(entry.decryption) && awaitsConversion(file, ledger, migration));
-  return isCompared && !ledger.filesOf(entry).some(isOpen);
+  return (isInFuture(arrivedAt) ? 0 : arrivedAt) <= checkedAt;
+}
+
+function unsettledKey(key: PlacedKey, ledger: Ledger): OpenObject {
+  const object = recordedKey(key, ledger);
+  const hasClearedCopy = key.arrival === 'moved' && object.objection === null && isCleared(key, ledger);
+  return hasClearedCopy ? { ...object, isCleared: true } : object;
 }
 
 function recordedKey(placed: PlacedKey, ledger: Ledger): OpenObject {

@@ -34,7 +34,7 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
       continue;
     }
     // The caller of an attempt has chosen the objects, with the list that its stages have used.
-    const wave = context.attempt === undefined ? choices.waveOf(object.name)?.toLowerCase() : '';
+    const wave = context.attempt === undefined ? waveOf(object, context) : '';
     if (wave === undefined) {
       count(object, { kind: choices.whyLeft(object.name) === null ? 'unlisted' : 'decision', isDue: true });
       continue;
@@ -54,6 +54,10 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
   const others = tasks.filter(({ kind }) => kind !== 'uses');
   return { tasks: mergeTasks(others, [newTask('way-back', { values: rollbacks })]), waves };
 }
+
+/** A `migrate` without a wave converts all listed files, so a cleared key needs no row in the list of keys for that. */
+const waveOf = ({ name, isCleared }: OpenObject, { migration }: Context): string | undefined =>
+  migration.choices.waveOf(name)?.toLowerCase() ?? (isCleared ? '' : undefined);
 
 /** Returns no task if there are no objects. */
 export function tasksFor(kind: TaskKind, all: readonly TaskObject[], fields: Partial<Task> = {}): readonly Task[] {

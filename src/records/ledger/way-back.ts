@@ -13,6 +13,15 @@ import type { CheckResult } from './records.ts';
 export const switchingRuns = (...steps: readonly (SwitchOff | undefined)[]): readonly string[] =>
   steps.flatMap((step) => (step?.state === 'off' ? (step.by.run ?? []) : []));
 
+/**
+ * Returns the step 1 that a new copy of this key would inherit. If an RSA key only decrypts, that step has changed
+ * nothing but its public key.
+ */
+export function firstStepOf({ locator, encryption }: KeyEntry, ledger: Ledger): SwitchOff | undefined {
+  if (locator.class !== 'private' || encryption?.state === 'off') return encryption;
+  return ledger.find({ locator: { ...locator, class: 'public', uniqueId: undefined } })?.encryption ?? encryption;
+}
+
 export const rollbacksOf = (runs: readonly string[]): string =>
   runs.map((run) => `keyferry rollback ${run}`).join(', then ');
 
@@ -40,11 +49,11 @@ export function wayBackFor(
   entry: KeyEntry,
   key: KeyView,
   { finding, file, lost = [] }: CheckResult,
-  serials: readonly string[],
+  { ledger, serials }: { readonly ledger: Ledger; readonly serials: readonly string[] },
 ): WayBack {
   const { decryption, encryption } = entry;
   if (WITHOUT_COPY.includes(finding) || (finding === 'unread-data' && key.uses.length === 0))
-    return { decryption, encryption };
+    return { decryption, encryption: firstStepOf(entry, ledger) };
   if (finding === 'open-data' && file !== undefined) return { decryption };
   // A copy gets the uses that its source has at that time. The ids of runs sort by their start.
   const isLate = (run: string): boolean => switchingRuns(decryption, encryption).some((each) => each < run);
