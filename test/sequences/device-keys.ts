@@ -138,6 +138,18 @@ export const switchOnPublicKey = (stateDir: string, label: string): void =>
     return packObject(Object.assign(object, { flags: object.flags | uses }));
   });
 
+/** Gives one half of the pair with this label another label or id, as the tool of a vendor does. */
+export const renameHalf = (
+  stateDir: string,
+  label: string,
+  half: 'PUBLIC_KEY' | 'PRIVATE_KEY',
+  name: { readonly LABEL?: string; readonly ID?: Uint8Array },
+): Promise<void> =>
+  inHsm(stateDir, async ({ module, session }) => {
+    for (const handle of await module.findObjects(session, template({ CLASS: CKO[half], LABEL: label })))
+      await module.C_SetAttributeValue(session, handle, template(name));
+  });
+
 export const switchOffInHsm = (stateDir: string, label: string, use: keyof typeof USES = 'decrypt'): void =>
   rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags & ~USES[use] })));
 

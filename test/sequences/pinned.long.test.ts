@@ -2,6 +2,7 @@
 
 import { afterAll, describe, expect, it } from 'vitest';
 import { everyNth } from '../support/runner/sizes.ts';
+import { renameHalf } from './device-keys.ts';
 import { CONTRADICTIONS, PINNED_SEQUENCES } from './pinned-sequences.ts';
 import { PLANTED_FAULTS } from './planted-faults.ts';
 import { DESTRUCTIONS, MIGRATION_FAULTS } from './planted-migration-faults.ts';
@@ -53,6 +54,8 @@ describe('sequences of commands and accidents', () => {
     const steps = ['edit keys remove aes', 'edit manifest add order', 'edit row order aes'];
     const sequence = { theme: 'files', victim: 'fixed-aes', start: 3, steps } as const;
     expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 0 });
+    const corrected = { ...sequence, steps: [...steps, 'migrate', 'edit row order right', 'finish'] };
+    expect((await player.play(corrected)).canGo).toBe(true);
   });
 
   it.each([
@@ -64,6 +67,24 @@ describe('sequences of commands and accidents', () => {
     await player.continue(referee, [...theme.recipe.slice(0, start), 'empty target', 'finish'], 'rsa');
     expect(referee.canGo).toBe(true);
     expect(referee.fixture.transcript.filter((line) => line.startsWith('let wrap'))).toEqual(byHand);
+  });
+
+  const [LABEL, ID] = ['payments-rsa-pub', Uint8Array.of(0x77)];
+  it.each([
+    { what: 'the public key has its own label', at: 0, half: 'PUBLIC_KEY', name: { LABEL } },
+    { what: 'the public key has its own label and id', at: 0, half: 'PUBLIC_KEY', name: { LABEL, ID } },
+    { what: 'the public key gets a new label afterwards', at: 5, half: 'PUBLIC_KEY', name: { LABEL } },
+    { what: 'the private key gets a new id afterwards', at: 5, half: 'PRIVATE_KEY', name: { ID } },
+  ] as const)('names the rollbacks of both steps of a retired RSA key if $what', async ({ at, half, name }) => {
+    const theme = THEMES['to-fips'];
+    const referee = await player.begin(theme);
+    const { fixture } = referee;
+    await player.continue(referee, theme.recipe.slice(0, at), 'rsa');
+    await renameHalf(fixture.path('source'), 'payments-rsa', half, name);
+    await player.continue(referee, [...theme.recipe.slice(at, 5), 'empty target', 'finish'], 'rsa');
+    expect(referee.canGo).toBe(true);
+    expect(fixture.transcript.join('\n')).toMatch(/first run: keyferry rollback .*, then keyferry rollback /);
+    expect(fixture.transcript.filter((line) => line.startsWith('let wrap'))).toEqual([]);
   });
 
   it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {

@@ -55,7 +55,7 @@ export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): 
   const lost = [...off.own.filter((use) => !needless.includes(use)), ...(isBackup ? off.public : [])];
   if (lost.length === 0) return null;
 
-  const runs = new Set(switchingRuns(entry.decryption, firstStepOf(entry, gate.ledger), publicKey?.entry.encryption));
+  const runs = new Set(switchingRuns(entry.decryption, firstStepOf(entry), publicKey?.entry.encryption));
   const lack = `could not ${lost.join(', ')}; ${wayToSwitchOn([...runs])}`;
   if (!isBackup) return { action: 'block', reason: `the old key is retired, so a new copy ${lack}` };
 

@@ -577,6 +577,16 @@ class RunFacts {
     if (this.#stated.has(index)) this.#addUnused(item);
     else this.#addSwitches(item);
     this.#addPairProof(item);
+    this.#linkPublicKey(item);
+  }
+
+  /** The plan has paired the halves by their material. The link holds even if one of them is renamed later. */
+  #linkPublicKey({ entry, stored, ending }: KeyItem): void {
+    const { source } = stored.item;
+    const isSwitchedOff = ending === 'done' && this.#has('encryption-off');
+    if (!isSwitchedOff || entry.locator.class !== 'public' || source.kind !== 'key') return;
+    const privateKey = this.#ledger.privateKeyOf(entry.locator, source.otherHalf ?? entry.locator);
+    if (privateKey !== undefined) privateKey.retiredPublicKey = entry;
   }
 
   #addPairProof({ entry, stored, record, ending, fact }: KeyItem): void {

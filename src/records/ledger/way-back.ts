@@ -14,13 +14,11 @@ export const switchingRuns = (...steps: readonly (SwitchOff | undefined)[]): rea
   steps.flatMap((step) => (step?.state === 'off' ? (step.by.run ?? []) : []));
 
 /**
- * Returns the step 1 that a new copy of this key would inherit. If an RSA key only decrypts, that step has changed
- * nothing but its public key.
+ * Returns the step 1 that has switched off this key or its public key. If an RSA key only decrypts, that step changes
+ * only the public key, and a new copy of the pair could not encrypt.
  */
-export function firstStepOf({ locator, encryption }: KeyEntry, ledger: Ledger): SwitchOff | undefined {
-  if (locator.class !== 'private' || encryption?.state === 'off') return encryption;
-  return ledger.find({ locator: { ...locator, class: 'public', uniqueId: undefined } })?.encryption ?? encryption;
-}
+export const firstStepOf = ({ encryption, retiredPublicKey }: KeyEntry): SwitchOff | undefined =>
+  encryption?.state === 'off' ? encryption : (retiredPublicKey?.encryption ?? encryption);
 
 export const rollbacksOf = (runs: readonly string[]): string =>
   runs.map((run) => `keyferry rollback ${run}`).join(', then ');
@@ -49,11 +47,11 @@ export function wayBackFor(
   entry: KeyEntry,
   key: KeyView,
   { finding, file, lost = [] }: CheckResult,
-  { ledger, serials }: { readonly ledger: Ledger; readonly serials: readonly string[] },
+  serials: readonly string[],
 ): WayBack {
   const { decryption, encryption } = entry;
   if (WITHOUT_COPY.includes(finding) || (finding === 'unread-data' && key.uses.length === 0))
-    return { decryption, encryption: firstStepOf(entry, ledger) };
+    return { decryption, encryption: firstStepOf(entry) };
   if (finding === 'open-data' && file !== undefined) return { decryption };
   // A copy gets the uses that its source has at that time. The ids of runs sort by their start.
   const isLate = (run: string): boolean => switchingRuns(decryption, encryption).some((each) => each < run);

@@ -244,7 +244,7 @@ function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonl
     // Until the manifest can be read, nobody knows of a file that needs the old key.
     if (lacksManifest && object.result.finding === 'unread-data' && object.result.file === undefined) continue;
     const entry = ledger.find(object.key);
-    const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, { ledger, serials }) : {};
+    const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
     if (runsOf([way]).length === 0) continue;
     ways.push(way);
     labels.push(checkRow(object).name ?? checkRow(object).label);
