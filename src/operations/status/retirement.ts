@@ -24,7 +24,7 @@ export function nextStepOfSeen(
 ): RetirementStep {
   // A private key that decrypts has a public key that encrypts, and only step 1 looks at that key.
   const hasEncryptingHalf = locator.class === 'private' && (uses.includes('decrypt') || uses.includes('unwrap'));
-  if (encrypts(uses) || (hasEncryptingHalf && entry?.isSwitchedOff !== true)) return 1;
+  if (encrypts(uses) || (hasEncryptingHalf && (!entry?.isSwitchedOff || hasLeftPublicKeyOn(entry)))) return 1;
   return uses.length > 0 || entry === undefined || outOfService(entry) === undefined ? 2 : 3;
 }
 
@@ -35,11 +35,15 @@ export function nextStepOfSeen(
 export function stepsInForce(entry: KeyEntry): 0 | 1 | 2 {
   if (!entry.isSwitchedOff) return 0;
   const uses = usesNow(entry);
-  if (encrypts(uses)) return 0;
+  if (encrypts(uses) || (uses.length > 0 && hasLeftPublicKeyOn(entry))) return 0;
   return uses.length === 0 && outOfService(entry) !== undefined ? 2 : 1;
 }
 
 export const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
+
+/** True if step 1 has stopped before it reached the public key, has failed on it, or was rolled back. */
+const hasLeftPublicKeyOn = ({ publicKey }: KeyEntry): boolean =>
+  publicKey !== undefined && !isOff(publicKey.encryption) && encrypts(usesNow(publicKey));
 
 /** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
 function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): readonly Usage[] {

@@ -238,8 +238,8 @@ export class KeyEntry {
   declare service: (Dated & { readonly name: string }) | undefined;
   declare certificate: (Dated & { readonly isMissing: boolean }) | undefined;
   declare encryption: SwitchOff | undefined;
-  /** For a private key: its public key, if a run of step 1 has switched that off. A rollback leaves this link. */
-  declare retiredPublicKey: KeyEntry | undefined;
+  /** For a private key: its public key, if a run of step 1 has planned that key too. */
+  declare publicKey: KeyEntry | undefined;
   declare decryption: SwitchOff | undefined;
   declare unused: UnusedStatement | undefined;
   declare destroyed: Dated | undefined;

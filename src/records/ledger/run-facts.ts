@@ -166,6 +166,8 @@ class RunFacts {
   readonly #requested = new Map<number | null, RequestOutputs>();
   /** The result that the run has put in place for each item. */
   readonly #committed = new Map<number | null, CutOver>();
+  /** Maps the public keys in a run of step 1 to the names of their private keys. */
+  readonly #publicKeys = new Map<KeyEntry, Pick<Locator, 'id' | 'label'>>();
   readonly #aliases = new Map<number | null, string>();
   readonly #moved: MovedManifest | null;
   /** The rows of the run's manifest that stand for rows of the moved one, and all others. */
@@ -212,6 +214,7 @@ class RunFacts {
 
   finish(): void {
     const { plan } = this.#record;
+    this.#linkHalves();
     if (this.#has('result') || this.#has('result-in-place')) this.#addLists();
     const { inventory } = plan;
     const device = plan.devices.find(({ serial }) => serial === inventory?.serial);
@@ -577,16 +580,24 @@ class RunFacts {
     if (this.#stated.has(index)) this.#addUnused(item);
     else this.#addSwitches(item);
     this.#addPairProof(item);
-    this.#linkPublicKey(item);
+    this.#noteHalf(item);
+  }
+
+  #noteHalf({ entry, stored, ending }: KeyItem): void {
+    const { source } = stored.item;
+    if (!this.#has('encryption-off') || ending === 'left-out' || source.kind !== 'key') return;
+    if (entry.locator.class === 'public') this.#publicKeys.set(entry, source.otherHalf ?? entry.locator);
+    // If this run leaves out the public key that an earlier run has left on, no further step 1 would switch it off.
+    const isDone = ending === 'done' || ending === 'found';
+    if (isDone && entry.publicKey !== undefined && !isOff(entry.publicKey.encryption)) entry.publicKey = undefined;
   }
 
   /** The plan has paired the halves by their material. The link holds even if one of them is renamed later. */
-  #linkPublicKey({ entry, stored, ending }: KeyItem): void {
-    const { source } = stored.item;
-    const isSwitchedOff = ending === 'done' && this.#has('encryption-off');
-    if (!isSwitchedOff || entry.locator.class !== 'public' || source.kind !== 'key') return;
-    const privateKey = this.#ledger.privateKeyOf(entry.locator, source.otherHalf ?? entry.locator);
-    if (privateKey !== undefined) privateKey.retiredPublicKey = entry;
+  #linkHalves(): void {
+    for (const [publicKey, name] of this.#publicKeys) {
+      const privateKey = this.#ledger.privateKeyOf(publicKey.locator, name);
+      if (privateKey !== undefined) privateKey.publicKey = publicKey;
+    }
   }
 
   #addPairProof({ entry, stored, record, ending, fact }: KeyItem): void {

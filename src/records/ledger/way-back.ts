@@ -17,8 +17,8 @@ export const switchingRuns = (...steps: readonly (SwitchOff | undefined)[]): rea
  * Returns the step 1 that has switched off this key or its public key. If an RSA key only decrypts, that step changes
  * only the public key, and a new copy of the pair could not encrypt.
  */
-export const firstStepOf = ({ encryption, retiredPublicKey }: KeyEntry): SwitchOff | undefined =>
-  encryption?.state === 'off' ? encryption : (retiredPublicKey?.encryption ?? encryption);
+export const firstStepOf = ({ encryption, publicKey }: KeyEntry): SwitchOff | undefined =>
+  encryption?.state === 'off' ? encryption : (publicKey?.encryption ?? encryption);
 
 export const rollbacksOf = (runs: readonly string[]): string =>
   runs.map((run) => `keyferry rollback ${run}`).join(', then ');
