@@ -182,6 +182,8 @@ describe('the capabilities that a session can give', () => {
 
 describe('changing an authentication key', () => {
   test('is possible only for the key of the session, and any other id is refused as invalid', async () => {
+    // On the shared device, an earlier test may have got this id at random.
+    const client = await DeviceClient.open(await openSimulatedYubiHsm({ stateDir: null }));
     const session = await loginAs(client, { id: 60, can: ['change-authentication-key'] }, 'first');
     const payload = (id: number, key: Uint8Array): Uint8Array => withId(id, Uint8Array.of(38), key);
     await expectRefused(client.call('change-authentication-key', payload(60, randomBytes(32))), 'invalid-id');
