@@ -26,6 +26,7 @@ inputs:
     description: "for HMAC keys in AWS KMS: the hash that the applications use; keyferry check asks for this"
   allow_lost: { type: string, default: "", description: "uses that the copies may lack, with commas between them; keyferry check names them" }
   without_successor: { type: boolean, default: false, description: also retires keys that have no copy or successor on the target }
+  with_public_keys: { type: boolean, default: false, description: also stops the public keys of the selected pairs if their labels do not have the prefix }
 
 # Public keys encrypt too. Copies of them outside the device, for example in certificates, still work.
 keys:

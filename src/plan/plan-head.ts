@@ -98,8 +98,9 @@ function formatFor(items: readonly PlanItem[], hasChoices: boolean): HeadWithout
 
 function needsNewestFormat({ source }: PlanItem): boolean {
   if (source.kind !== 'key') return false;
-  const { preparedKey, recordedKey, otherHalf, record } = source;
-  return (preparedKey ?? recordedKey ?? otherHalf ?? record.pkcs11Name ?? record.isMetaObject) !== undefined;
+  const { preparedKey, recordedKey, otherHalf, missedPublicKeys, record } = source;
+  const fields = [preparedKey, recordedKey, otherHalf, missedPublicKeys, record.pkcs11Name, record.isMetaObject];
+  return fields.some((field) => field !== undefined);
 }
 
 const hasNewName = ({ source }: PlanItem): boolean => source.kind === 'key' && source.newName !== undefined;

@@ -18,6 +18,7 @@ import { AMBIGUOUS, type Candidate, decideItems, exposesKeys, PREVIEW_ITEMS } fr
 import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
 import { DifferenceCounter, lostUseNote } from './forecast/differences.ts';
+import { missedHalves, publicKeyNotes, withPublicKeys } from './retirement/public-halves.ts';
 import type { Pin } from './saved/pin.ts';
 import { otherHalves } from './selection/halves.ts';
 import { lacksNamedKey, leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
@@ -194,7 +195,8 @@ async function keyCandidates(
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
-  const keys = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress, pin });
+  const read = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress, pin });
+  const keys = withPublicKeys(read, playbook, inputs);
   const device = devices.get(over.from)?.settings.name ?? over.from;
   const present = keys.map(({ record }) => record);
   const ledger = over.isObjects ? undefined : context.gate?.ledger;
@@ -211,6 +213,7 @@ async function keyCandidates(
   const itemKey = itemKeys();
   const nameOf = namesOnTarget(context);
   const otherHalfOf = halvesFor(context, present);
+  const missed = missedHalves(wanted, playbook);
   const sourceOf = (record: KeyRecord): PlanItem['source'] => {
     const listing = listingOf(record);
     const otherHalf = otherHalfOf?.(record.locator);
@@ -222,7 +225,8 @@ async function keyCandidates(
       listing,
       newName !== listing?.newName && { newName },
     );
-    return otherHalf === undefined ? source : Object.assign(source, { otherHalf });
+    const missedPublicKeys = missed.get(record.locator)?.map(({ locator: { id, label } }) => ({ id, label }));
+    return Object.assign(source, otherHalf && { otherHalf }, missedPublicKeys && { missedPublicKeys });
   };
   // Only the backup of a YubiHSM can wrap an object that is no key, and it names its mechanism.
   const skipsCertificates = choosesMechanisms(playbook);
@@ -268,7 +272,7 @@ async function keyCandidates(
   const named = await withOwnIds(await withNamedSuccessors(chosen, context), context, { present, pin });
   return {
     blocks,
-    notes: unusedColumnNotes(candidates, context),
+    notes: [...unusedColumnNotes(candidates, context), ...publicKeyNotes(wanted, playbook)],
     inventory:
       serial === undefined
         ? undefined

@@ -25,7 +25,13 @@ import { taskAfterPlaybooks } from './open-objects.ts';
 import type { OpenWork } from './open-work.ts';
 import type { Place, PlacedKey, Places } from './places.ts';
 import { type Invocation, migrateCommand, withWave } from './remedies.ts';
-import { endOfWaitingTime, nextStepOf, nextStepOfWorking, type RetirementStep } from './retirement.ts';
+import {
+  endOfWaitingTime,
+  hasLeftPublicKeyOn,
+  nextStepOf,
+  nextStepOfWorking,
+  type RetirementStep,
+} from './retirement.ts';
 import { lastWorkOf, type RunRecord, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
@@ -305,8 +311,10 @@ function retiringPlaybook({ ledger }: KnownRuns, places: Places): string | null 
   const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
   for (const step of [1, 2] as const) {
     const group = groups.find(({ keys }) => keys.some(({ entry }) => nextStepOf(entry) === step));
-    if (group !== undefined)
-      return `run ${playbookFor(STAGES[`retire-${step}`].playbook, group.route, trustInput(group.keys, ledger))}`;
+    if (group === undefined) continue;
+    const needsHalves = step === 1 && group.keys.some(({ entry }) => hasLeftPublicKeyOn(entry));
+    const inputs = trustInput(group.keys, ledger) + (needsHalves ? inputOf('with_public_keys', 'true') : '');
+    return `run ${playbookFor(STAGES[`retire-${step}`].playbook, group.route, inputs)}`;
   }
   const [unused] = groups;
   if (unused === undefined) return null;

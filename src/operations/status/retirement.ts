@@ -41,9 +41,11 @@ export function stepsInForce(entry: KeyEntry): 0 | 1 | 2 {
 
 export const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
 
-/** True if step 1 has stopped before it reached the public key, has failed on it, or was rolled back. */
-const hasLeftPublicKeyOn = ({ publicKey }: KeyEntry): boolean =>
-  publicKey !== undefined && !isOff(publicKey.encryption) && encrypts(usesNow(publicKey));
+/** True if step 1 has left out a public key, has stopped before it, has failed on it, or was rolled back. */
+export function hasLeftPublicKeyOn({ publicKeys = [], missedPublicKeys = [] }: KeyEntry): boolean {
+  if (missedPublicKeys.length > 0) return true;
+  return publicKeys.some((key) => !isOff(key.encryption) && encrypts(usesNow(key)));
+}
 
 /** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
 function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): readonly Usage[] {

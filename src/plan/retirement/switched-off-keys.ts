@@ -13,7 +13,7 @@ import { isKeyRef, type KeyRecord, shownName, USAGE_ATTRIBUTES, type Usage } fro
 import { isPublicKey } from '../../primitives/keys/public-key.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { firstStepOf, switchingRuns, wayToSwitchOn } from '../../records/ledger/way-back.ts';
+import { stepsOfPublicKeys, switchingRuns, wayToSwitchOn } from '../../records/ledger/way-back.ts';
 import type { PlanItem, PlanStepLine } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import type { PreviewedCall } from '../forecast/predict-call.ts';
@@ -55,7 +55,8 @@ export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): 
   const lost = [...off.own.filter((use) => !needless.includes(use)), ...(isBackup ? off.public : [])];
   if (lost.length === 0) return null;
 
-  const runs = new Set(switchingRuns(entry.decryption, firstStepOf(entry), publicKey?.entry.encryption));
+  const firstSteps = [...stepsOfPublicKeys(entry), publicKey?.entry.encryption, entry.encryption];
+  const runs = new Set(switchingRuns(entry.decryption, ...firstSteps));
   const lack = `could not ${lost.join(', ')}; ${wayToSwitchOn([...runs])}`;
   if (!isBackup) return { action: 'block', reason: `the old key is retired, so a new copy ${lack}` };
 

@@ -238,8 +238,10 @@ export class KeyEntry {
   declare service: (Dated & { readonly name: string }) | undefined;
   declare certificate: (Dated & { readonly isMissing: boolean }) | undefined;
   declare encryption: SwitchOff | undefined;
-  /** For a private key: its public key, if a run of step 1 has planned that key too. */
-  declare publicKey: KeyEntry | undefined;
+  /** For a private key: those of its public keys that a run of step 1 has planned too. */
+  declare publicKeys: readonly KeyEntry[] | undefined;
+  /** For a private key: the public keys that its newest step 1 has left out, and that no later one has planned. */
+  declare missedPublicKeys: readonly Pick<Locator, 'id' | 'label'>[] | undefined;
   declare decryption: SwitchOff | undefined;
   declare unused: UnusedStatement | undefined;
   declare destroyed: Dated | undefined;

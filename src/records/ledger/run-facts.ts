@@ -585,18 +585,24 @@ class RunFacts {
 
   #noteHalf({ entry, stored, ending }: KeyItem): void {
     const { source } = stored.item;
-    if (!this.#has('encryption-off') || ending === 'left-out' || source.kind !== 'key') return;
+    if (!this.#has('encryption-off') || source.kind !== 'key') return;
+    // If the operator skips a public key that nobody can switch off, step 1 must not be due for ever.
+    if (ending === 'left-out' && entry.hasFixedUses) return;
     if (entry.locator.class === 'public') this.#publicKeys.set(entry, source.otherHalf ?? entry.locator);
-    // If this run leaves out the public key that an earlier run has left on, no further step 1 would switch it off.
-    const isDone = ending === 'done' || ending === 'found';
-    if (isDone && entry.publicKey !== undefined && !isOff(entry.publicKey.encryption)) entry.publicKey = undefined;
+    if (ending !== 'done' && ending !== 'found') return;
+    // A public key that still encrypts is either in this run or among the missed ones. Any other may be deleted.
+    entry.publicKeys &&= entry.publicKeys.filter(({ encryption }) => isOff(encryption));
+    if (entry.missedPublicKeys !== source.missedPublicKeys) entry.missedPublicKeys = source.missedPublicKeys;
   }
 
   /** The plan has paired the halves by their material. The link holds even if one of them is renamed later. */
   #linkHalves(): void {
     for (const [publicKey, name] of this.#publicKeys) {
       const privateKey = this.#ledger.privateKeyOf(publicKey.locator, name);
-      if (privateKey !== undefined) privateKey.publicKey = publicKey;
+      if (privateKey === undefined) continue;
+      privateKey.publicKeys = [...new Set(privateKey.publicKeys).add(publicKey)];
+      const { id, label } = publicKey.locator;
+      privateKey.missedPublicKeys &&= privateKey.missedPublicKeys.filter((key) => key.id !== id || key.label !== label);
     }
   }
 

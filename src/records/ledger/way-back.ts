@@ -14,11 +14,11 @@ export const switchingRuns = (...steps: readonly (SwitchOff | undefined)[]): rea
   steps.flatMap((step) => (step?.state === 'off' ? (step.by.run ?? []) : []));
 
 /**
- * Returns the step 1 that has switched off this key or its public key. If an RSA key only decrypts, that step changes
- * only the public key, and a new copy of the pair could not encrypt.
+ * Returns the steps that have switched off the public keys of this key. Step 1 may have changed only these keys, or
+ * may have changed them in another run than the private key. Until it is rolled back, a new copy could not encrypt.
  */
-export const firstStepOf = ({ encryption, publicKey }: KeyEntry): SwitchOff | undefined =>
-  encryption?.state === 'off' ? encryption : (publicKey?.encryption ?? encryption);
+export const stepsOfPublicKeys = ({ publicKeys = [] }: KeyEntry): readonly (SwitchOff | undefined)[] =>
+  publicKeys.map(({ encryption }) => encryption);
 
 export const rollbacksOf = (runs: readonly string[]): string =>
   runs.map((run) => `keyferry rollback ${run}`).join(', then ');
@@ -37,6 +37,7 @@ export interface WayBack {
   readonly moves?: readonly string[];
   readonly decryption?: SwitchOff | undefined;
   readonly encryption?: SwitchOff | undefined;
+  readonly publicSteps?: readonly (SwitchOff | undefined)[];
 }
 
 /**
@@ -51,7 +52,7 @@ export function wayBackFor(
 ): WayBack {
   const { decryption, encryption } = entry;
   if (WITHOUT_COPY.includes(finding) || (finding === 'unread-data' && key.uses.length === 0))
-    return { decryption, encryption: firstStepOf(entry) };
+    return { decryption, encryption, publicSteps: stepsOfPublicKeys(entry) };
   if (finding === 'open-data' && file !== undefined) return { decryption };
   // A copy gets the uses that its source has at that time. The ids of runs sort by their start.
   const isLate = (run: string): boolean => switchingRuns(decryption, encryption).some((each) => each < run);
@@ -74,7 +75,7 @@ export const runsOf = (ways: readonly WayBack[]): readonly string[] => [
   ...new Set([
     ...ways.flatMap(({ moves = [] }) => moves),
     ...ways.flatMap(({ decryption }) => switchingRuns(decryption)),
-    ...ways.flatMap(({ encryption }) => switchingRuns(encryption)),
+    ...ways.flatMap(({ encryption, publicSteps = [] }) => switchingRuns(...publicSteps, encryption)),
   ]),
 ];
 
@@ -98,6 +99,7 @@ export function runsBeforeReturn(
     });
     if (isReturning) originals.push(entry);
   }
+  // The check asks for the public keys. A rollback for one that somebody has deleted would be due for ever.
   return runsOf(originals);
 }
 

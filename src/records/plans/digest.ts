@@ -62,6 +62,7 @@ export function itemLine(item: PlanItem): string {
             kind: 'key',
             record: compactRecord(item.source.record),
             otherHalf: item.source.otherHalf,
+            missedPublicKeys: item.source.missedPublicKeys,
             mechanism: item.source.mechanism,
             newName: item.source.newName,
             wave: item.source.wave,

@@ -19,8 +19,8 @@ import { trialSentences } from './trial-sentences.ts';
 
 /**
  * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
- * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey`, `recordedKey`, `otherHalf` and the
- * names from meta objects. An earlier release would ignore these fields.
+ * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey`, `recordedKey`, `otherHalf`,
+ * `missedPublicKeys` and the names from meta objects. An earlier release would ignore these fields.
  */
 export const PLAN_FORMAT = 4;
 
@@ -75,6 +75,8 @@ export interface PlanItem {
         readonly record: KeyRecord;
         /** See `KeyRef`. A public key has it in a retirement, and a private key if the plan generates successors. */
         readonly otherHalf?: KeyRef['otherHalf'];
+        /** For a private key in step 1 of a retirement: its public keys that encrypt, and that the plan leaves out. */
+        readonly missedPublicKeys?: readonly Pick<KeyRecord['locator'], 'id' | 'label'>[];
         /** The choice for `mechanism: auto`. Absent if the playbook has none, or if the key does not move. */
         readonly mechanism?: string;
         /** The cell under `kms-usage`. Absent if the plan creates no keys in AWS KMS. */
