@@ -53,8 +53,8 @@ import { objectInWords } from '../../primitives/keys/other-object.ts';
 import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../../primitives/keys/trial.ts';
 import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
-import { asKeyferryError } from './module/ckr-errors.ts';
-import type { Handle } from './module/cryptoki.ts';
+import { asKeyferryError, type CallContext } from './module/ckr-errors.ts';
+import { CryptokiError, type Handle } from './module/cryptoki.ts';
 import { attempt } from './module/optional-calls.ts';
 import { allCertificates, repeatedCertificates } from './objects/certificates.ts';
 import { findObjectsOf } from './objects/class-search.ts';
@@ -139,31 +139,47 @@ export class Pkcs11Device
     salt: Uint8Array | null,
   ): Promise<readonly (readonly Finding[])[]> {
     const { spec } = await this.action(action);
-    const own = await blockingRefused(this.#token, calls, (some) => super.preview(action, some, salt));
+    const own = await blockingRefused(this.#token, calls, (some) => super.preview(action, some, salt)).catch(
+      (error: unknown) => this.#rejectForOperator(error, `plan ${action}`, 'reading'),
+    );
     const findings = await withWriteProtection(this.#token, spec, calls, own);
     return withLabelLimit(this.#token, spec, calls, findings);
   }
 
   override perform(call: ActionCall): Promise<ActionResult> {
     if (call.mark !== undefined) this.#token.mark = call.mark.text;
-    return super.perform(call);
+    return super.perform(call).catch(async (error: unknown) => {
+      if (!(error instanceof CryptokiError)) throw error;
+      // Only the action knows whether it has changed something before the call that failed.
+      const { effect } = (await this.action(call.action)).spec;
+      return this.#rejectForOperator(error, `carry out ${call.action}`, effect === 'read' ? 'reading' : 'checking');
+    });
   }
 
   override async expect(call: ActionCall, source: Source): Promise<Forecast> {
-    const forecast = await super.expect(call, source);
+    const forecast = await super
+      .expect(call, source)
+      .catch((error: unknown) => this.#rejectForOperator(error, `prepare ${call.action}`, 'reading'));
     const damage = forecast.already === null ? await this.#damageInTheWay(call, forecast) : null;
     if (damage !== null) throw this.#token.fail('key-unfinished', `${damage}.`);
     return forecast;
   }
 
   override async reconcile(call: ActionCall, source: Source): Promise<Reconciliation> {
-    const answer = await super.reconcile(call, source);
+    const answer = await super
+      .reconcile(call, source)
+      .catch((error: unknown) => this.#rejectForOperator(error, `find the outcome of ${call.action}`, 'reading'));
     if (answer.state === 'done') return answer;
     // A run that another process continues has had no trial.
     if (keepsFailing(this.#token)) await attempt(() => dropRefusedAttributes(this.#token));
     forgetDamagedObjects(this.#token);
     const damage = await this.#damageInTheWay(call, call);
     return damage === null ? answer : ambiguous(damage);
+  }
+
+  /** An action can call the module outside `Token.guard`. A device that fails there is no bug in keyferry. */
+  #rejectForOperator(error: unknown, operation: string, effect: CallContext['effect']): never {
+    throw asKeyferryError(error, { device: this.#token.name, operation, effect });
   }
 
   async #damageInTheWay(call: ActionCall, { expectation }: Pick<ActionCall, 'expectation'>): Promise<string | null> {

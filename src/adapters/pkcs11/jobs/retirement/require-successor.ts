@@ -121,8 +121,8 @@ export const requireSuccessor = pkcs11Action({
     const what = inWords(like.locator);
     const problem = isOnItself(token, like);
     if (problem !== null) throw token.fail('argument-invalid', `the ${what} ${problem}.`);
-    await token.ensureIndexed();
     const found = await token.guard('reading', `look for a successor of the ${what}`, async () => {
+      await token.ensureIndexed();
       const old = { like, salt: saltOf(like, token) };
       return (await knownSuccessor(token, old)) ?? (await newSuccessor(token, old));
     });
