@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path';
 import { isKind } from '../device/adapter.ts';
-import { undoByHand } from '../device/built-in/file-record.ts';
+import { type FileReading, undoByHand } from '../device/built-in/file-record.ts';
 import type { ManifestRows } from '../device/built-in/file-states.ts';
 import type { Locator } from '../primitives/keys/key-record.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
@@ -74,6 +74,16 @@ export function whyNoSample(
   return `${refusal}; copy the key to a PKCS#11 device that has it, or convert the file yourself and ${file.isSeen ? OFF_THE_LIST : 'take it off the list'}`;
 }
 
+/** A state directory from a backup can know the conversion and lack the cut-over. No rollback undoes the file then. */
+export const hasLostCutOver = ({ path, inPlace }: FileReading, ledger: Ledger): boolean =>
+  inPlace !== null && !ledger.files.knowsCutOver(path, inPlace.result.sha256);
+
+export function wayByHand({ path, hasOriginal }: FileReading): string {
+  return hasOriginal ? undoByHand(path) : `restore ${path}.original from a backup, ${undoByHand(path)}`;
+}
+
 /** `runs` has the runs that have put the result in place, as far as the state directory knows them. */
-export const wayToOldFile = (path: string, runs: readonly string[]): string =>
-  runs.length === 0 ? undoByHand(path) : `put the old file back with: ${rollbacksOf(runs)}`;
+export const wayToOldFile = (file: FileReading, runs: readonly string[], ledger: Ledger): string =>
+  runs.length === 0 || hasLostCutOver(file, ledger)
+    ? wayByHand(file)
+    : `put the old file back with: ${rollbacksOf(runs)}`;

@@ -121,7 +121,7 @@ async function readingOfResult(
   if (reason === null) return { reader: record.result.key, isConfirmed: !['readable', 'none'].includes(record.proof) };
   const commit = ledger.files.writersOf([seen.path]).slice(0, 1);
   return {
-    reason: `${reason}; if that key is lost for good, ${wayToOldFile(seen.path, commit)}`,
+    reason: `${reason}; if that key is lost for good, ${wayToOldFile(seen, commit, ledger)}`,
   };
 }
 

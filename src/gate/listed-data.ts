@@ -11,7 +11,15 @@ import { rollbacksOf, switchingRuns } from '../records/ledger/way-back.ts';
 import { AddedRows, addedUnder, wayForAdded } from './added-rows.ts';
 import { CopyTrials, keyTypeOf, type Trial } from './copy-trials.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { adviceFor, otherListOf, wayToOldFile, whyMissing, whyNoSample } from './file-advice.ts';
+import {
+  adviceFor,
+  hasLostCutOver,
+  otherListOf,
+  wayByHand,
+  wayToOldFile,
+  whyMissing,
+  whyNoSample,
+} from './file-advice.ts';
 import type { FileContext, OwnedContext } from './file-context.ts';
 import { type FirstLook, firstLook, isReadByNewKey, type Reading, readingWithout } from './file-reader.ts';
 import { FilesByRecord } from './files-by-record.ts';
@@ -242,26 +250,40 @@ export class ListedData {
       if (owner.recordOf(file.path) !== null && !(await isReadByNewKey(file, this.#context))) files.push(file.path);
     if (files.length === 0) return null;
     const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
-    const runs = ledger.files.writersOf(files);
-    const otherwise = runs.length === 0 ? '' : `; if there is none, take the results back with: ${rollbacksOf(runs)}`;
+    const way = await this.#wayWithoutResults(files);
+    const otherwise = way === null ? '' : `; if there is none, ${way}`;
     return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
+  }
+
+  /** Work by hand comes first, because a conversion cannot be rolled back while its results are in place. */
+  async #wayWithoutResults(paths: readonly string[]): Promise<string | null> {
+    const { ledger, owner } = this.#context;
+    for (const path of paths) {
+      const seen = await owner.observe(path);
+      if (!hasLostCutOver(seen, ledger)) continue;
+      const way = `undo the cut-over of ${path} by hand, because this state directory has no record of it: ${wayByHand(seen)}`;
+      return paths.length === 1 ? way : `${way}; do the same for each other file of that cut-over that has this key`;
+    }
+    const runs = ledger.files.writersOf(paths);
+    return runs.length === 0 ? null : `take the results back with: ${rollbacksOf(runs)}`;
   }
 
   /** Runs can have put listed files under a copy. Its source may not read their new format. */
   async readersWithoutCopies(copies: readonly Locator[]): Promise<FilesAnswer> {
-    const { files } = this.#context.ledger;
-    const { owner } = this.#context;
+    const { ledger, owner } = this.#context;
+    const { files } = ledger;
     const readers = new Readers();
     for (const copy of copies)
       for (const file of [...(await this.#recordedUnder(copy)), ...files.under(copy)]) {
-        const reading = await readingWithout(file, await owner.observe(file.path), copy, this.#context);
+        const seen = await owner.observe(file.path);
+        const reading = await readingWithout(file, seen, copy, this.#context);
         if ('reader' in reading) readers.add(file, reading.reader);
         if (!('reason' in reading)) continue;
         // Older runs than the last cut-over and its conversion may belong to an earlier migration.
         const runs = files.writersOf([file.path]).slice(0, 2);
         return {
           file: file.path,
-          reason: `${file.path} is encrypted with the copy; first ${wayToOldFile(file.path, runs)}`,
+          reason: `${file.path} is encrypted with the copy; first ${wayToOldFile(seen, runs, ledger)}`,
         };
       }
     return { read: readers, sampled: new Readers() };

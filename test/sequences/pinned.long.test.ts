@@ -3,7 +3,7 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import { everyNth } from '../support/runner/sizes.ts';
 import { renameHalf } from './device-keys.ts';
-import { CONTRADICTIONS, PINNED_SEQUENCES } from './pinned-sequences.ts';
+import { CONTRADICTIONS, PINNED_SEQUENCES, STEP_1, STEP_2 } from './pinned-sequences.ts';
 import { PLANTED_FAULTS } from './planted-faults.ts';
 import { DESTRUCTIONS, MIGRATION_FAULTS } from './planted-migration-faults.ts';
 import { Player } from './player.ts';
@@ -85,6 +85,15 @@ describe('sequences of commands and accidents', () => {
     expect(referee.canGo).toBe(true);
     expect(fixture.transcript.join('\n')).toMatch(/first run: keyferry rollback .*, then keyferry rollback /);
     expect(fixture.transcript.filter((line) => line.startsWith('let wrap'))).toEqual([]);
+  });
+
+  it('destroys no key while the new HSM is removed, and goes on when it is back', async () => {
+    const resume = 'resume retire-keys-3-destroy';
+    const signed = [STEP_1, STEP_2, 'wait', 'start retire-keys-3-destroy --skip-blocked'];
+    const steps = ['run hsm-restore --skip-blocked', ...signed, 'fail target C_FindObjects gone 2', resume];
+    const sequence = { theme: 'unmarked-backup', victim: 'hmac', start: 2, steps } as const;
+    expect((await player.play(sequence)).destroyed).toBe(0);
+    expect((await player.play({ ...sequence, steps: [...steps, resume] })).destroyed).toBe(3);
   });
 
   it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {

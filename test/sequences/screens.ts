@@ -51,13 +51,14 @@ export async function followScreens(referee: Referee, operator: Operator, habits
   referee.require('no-progress', ['The screens do not lead to a check that lets the old device go.']);
 }
 
-const BY_HAND = /^(edit|discard|switch on|let encrypt|let wrap|put back) (.*)/;
+const BY_HAND = /^(edit|discard|switch on|restore encrypt|let encrypt|let wrap|put back) (.*)/;
 
 function doByHand(fixture: Fixture, step: string): void {
   const [, verb, subject = ''] = BY_HAND.exec(step) ?? [];
   if (verb === 'edit') editPapers(fixture, step);
   if (verb === 'discard') rmSync(subject);
   if (verb === 'switch on') switchOnInHsm(fixture.path('source'), subject, subject.endsWith('ec') ? 'sign' : 'decrypt');
+  if (verb === 'restore encrypt') switchOnInHsm(fixture.path('source'), subject, 'encrypt');
   if (verb === 'let encrypt') switchOnInHsm(fixture.path('target'), subject, 'encrypt');
   if (verb === 'let wrap') switchOnPublicKey(fixture.path('target'), subject);
   if (verb === 'put back') putBack(subject);
@@ -91,6 +92,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   const says = (name: KeyName, words: RegExp): boolean =>
     screen.split('\n').some((line) => line.includes(labelOf(name)) && words.test(line));
   const steps = theme.keys.filter((name) => says(name, FORGOTTEN_USES)).map((name) => `switch on ${labelOf(name)}`);
+  for (const name of theme.keys) if (says(name, FORGOTTEN_ENCRYPTION)) steps.push(`restore encrypt ${labelOf(name)}`);
   steps.push(...new Set(screen.match(/keyferry (rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/g)));
   if (papers?.manifestForm === 'broken' && screen.includes('files.csv')) steps.push('edit manifest labels');
   for (const name of theme.keys) {
@@ -116,7 +118,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   if (!steps.some((step) => step.startsWith('keyferry rollback'))) {
     for (const label of new Set(screen.match(ONLY_DECRYPTS))) steps.push(`let encrypt ${label}`);
     for (const name of theme.keys) if (says(name, WEAK_PUBLIC_KEY)) steps.push(`let wrap ${newLabelOf(papers, name)}`);
-    for (const path of new Set(screen.match(FILE_OF_LOST_DEVICE))) steps.push(`put back ${path}`);
+    for (const path of new Set(screen.match(FILE_WITHOUT_RUN))) steps.push(`put back ${path}`);
   }
   if (/No certificate yet|remove this file from the folder/.test(screen)) steps.push('certify');
   if (/without_certificates=true|with the input without_certificates/.test(screen))
@@ -141,9 +143,11 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
 const ALLOWED_LOSSES = /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
 const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the device/;
+const FORGOTTEN_ENCRYPTION = /no longer lets .*\) encrypt\b/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;
 const WEAK_PUBLIC_KEY = /its public key on \S+ cannot encrypt, wrap; switch that on with the tool of the device/;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
-const FILE_OF_LOST_DEVICE = /(?<=no open device has the serial .* give )\S+(?=\.original its old name)/g;
+const FILE_WITHOUT_RUN =
+  /(?<=(?:no open device has the serial|has no record of it:) .* give )\S+(?=\.original its old name)/g;
 const FILE_IN_THE_WAY =
   /\/\S+(?= is left from an earlier re-encryption; delete it| already exists, but is not (?:a CSR|the public key))/g;

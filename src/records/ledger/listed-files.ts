@@ -165,6 +165,11 @@ export class ListedFiles {
     this.#byDigest = undefined;
   }
 
+  /** True if a known run has put this result in place. A journal without the digest counts for each result. */
+  knowsCutOver(path: string, digest: string): boolean {
+    return this.#cutOvers.has(path) && (this.#cutOvers.get(path)?.digest ?? digest) === digest;
+  }
+
   noteNewRow(path: string, isWritten: boolean): void {
     if (isWritten) this.#withoutNewRow.delete(path);
     else this.#withoutNewRow.add(path);

@@ -265,7 +265,10 @@ function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledg
     const { locator } = object.key;
     // Other objects, such as stored secrets, often have no use from the start.
     const isMissingKey = finding === 'only-here' && (locator.class === 'private' || locator.type === 'aes');
-    if ((finding === 'other-key' || isMissingKey) && !ledger.find(object.key)?.isSwitchedOff)
+    if (
+      (finding === 'other-key' || finding === 'lost-successor' || isMissingKey) &&
+      !ledger.find(object.key)?.isSwitchedOff
+    )
       labels.push(shownName(object.key));
   }
   if (labels.length === 0) return [];
