@@ -96,6 +96,14 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play({ ...sequence, steps: [...steps, resume] })).destroyed).toBe(3);
   });
 
+  it.each([
+    { task: 'certificate', victim: 'fixed-ec' },
+    { task: 'cut-over', victim: 'fixed-aes' },
+  ] as const)('stops waiting for the $task of an old key that somebody has deleted', async ({ victim }) => {
+    const sequence = { theme: 'replace-in-kms', victim, start: 0, steps: ['migrate', 'delete source'] } as const;
+    await expect(player.play(sequence, { comparesScreens: true })).resolves.toBeDefined();
+  });
+
   it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {
     const steps = ['rotate aes', 'change aes', 'change ec', 'finish'];
     expect((await player.play({ theme: 'vault-to-vault', victim: 'aes', start: 3, steps })).canGo).toBe(true);

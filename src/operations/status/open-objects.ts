@@ -141,8 +141,8 @@ function isSettled(key: PlacedKey, ledger: Ledger, migration: FollowedMigration)
 function isCleared({ entry, place, arrival }: PlacedKey, ledger: Ledger): boolean {
   // A key that an application still uses needs only a step of its retirement again.
   const isObjected = entry.objection !== undefined && entry.objection.finding !== 'in-use';
-  // A run fails for a key that somebody has deleted, and no later check can clear that key.
-  const isFinished = FINISHED.includes(place) || (place === 'needsAttention' && isUnseen(entry, ledger));
+  // No later check can clear a key that somebody has deleted, so its failure or its task would last for ever.
+  const isFinished = FINISHED.includes(place) || isUnseen(entry, ledger);
   if (arrival === null || !isFinished || isObjected) return false;
   if (ledger.awaitsAdoption(entry)) return false;
   const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;

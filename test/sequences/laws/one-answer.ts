@@ -72,7 +72,8 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     [...named].sort(),
     [...new Set(open.map(({ label }) => label))].sort(),
   );
-  compare('The next step of check', nextOn((await type('check')).stdout), next);
+  const { stdout: checkScreen } = await type('check');
+  compare('The next step of check', nextOn(checkScreen), next);
 
   const page = textOf((await type('report', '--all', '--format', 'html')).stdout);
   // The source of the page would fill the report of a failure.
@@ -116,8 +117,9 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     compare('The number of destroyed keys in retire', retiring.standing.destroyed, overview.counts.destroyed);
     // Until a killed run has recorded its last destruction, the overview still counts the moment of that key.
     const [own, expected] = [retiring.waitingTimeEnds, waitingTimeEnds].map((at) => (isKilled ? at?.slice(0, 10) : at));
-    // `retire` leaves out the keys that are needed again.
-    if (open.length === 0) compare('The end of the waiting time in retire', own, expected);
+    // `retire` leaves out the keys that are needed again, and those that this login does not see.
+    if (open.length === 0 && !checkScreen.includes('The last check has not seen'))
+      compare('The end of the waiting time in retire', own, expected);
   }
   referee.require('broken-law', problems);
   if (!isKilled) await requireProgress(referee, next);
