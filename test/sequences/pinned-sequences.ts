@@ -258,6 +258,14 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     left: 2,
   },
   {
+    name: 'a new successor inherits the loss of a step 1 that the state directory has forgotten',
+    theme: 'files',
+    victim: 'fixed-aes',
+    start: 4,
+    steps: ['edit manifest remove invoice', 'revert home 3', 'empty target', 'finish'],
+    left: 2,
+  },
+  {
     name: 'the new HSM and the state directory are lost after step 2',
     theme: 'files',
     victim: 'aes',

@@ -117,6 +117,8 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (!steps.some((step) => step.startsWith('keyferry rollback'))) {
     for (const label of new Set(screen.match(ONLY_DECRYPTS))) steps.push(`let encrypt ${label}`);
+    for (const name of theme.keys)
+      if (says(name, WEAK_SUCCESSOR)) steps.push(`let encrypt ${newLabelOf(papers, name)}`);
     for (const name of theme.keys) if (says(name, WEAK_PUBLIC_KEY)) steps.push(`let wrap ${newLabelOf(papers, name)}`);
     for (const path of new Set(screen.match(FILE_WITHOUT_RUN))) steps.push(`put back ${path}`);
   }
@@ -145,6 +147,7 @@ const ALLOWED_LOSSES = /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable),? ?)+(?=
 const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the device/;
 const FORGOTTEN_ENCRYPTION = /no longer lets .*\) encrypt\b/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;
+const WEAK_SUCCESSOR = /The successors of .*\) cannot encrypt\b/;
 const WEAK_PUBLIC_KEY = /its public key on \S+ cannot encrypt, wrap; switch that on with the tool of the device/;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
 const FILE_WITHOUT_RUN =

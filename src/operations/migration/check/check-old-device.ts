@@ -4,13 +4,11 @@ import type { BoundDevice } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
 import { isConstantSerial, isOneDevice, WAY_TO_TWO_DEVICES } from '../../../device/serial-numbers.ts';
 import { readMigration, refuseTrustInput } from '../../../playbook/migration-file.ts';
-import { keys } from '../../../primitives/encoding/quantities.ts';
-import { firstNames } from '../../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../../primitives/errors/or-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../../primitives/keys/allowed-losses.ts';
 import { requireKnownHash } from '../../../primitives/keys/hmac-hash.ts';
-import { type Locator, locatorName, shownName } from '../../../primitives/keys/key-record.ts';
+import { type Locator, locatorName } from '../../../primitives/keys/key-record.ts';
 import { whyNoStatement } from '../../../primitives/keys/statement.ts';
 import { suggestion } from '../../../primitives/schema/nearest.ts';
 import { isCleared } from '../../../records/ledger/findings.ts';
@@ -19,16 +17,7 @@ import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { recordRefutedProofs } from '../../../records/ledger/pair-proofs.ts';
 import { writeRecord } from '../../../records/ledger/records.ts';
 import { consentIn } from '../../../records/ledger/run-facts.ts';
-import {
-  copyingRuns,
-  inheritedLosses,
-  returnAdvice,
-  rollbacksOf,
-  runsBeforeReturn,
-  runsOf,
-  type WayBack,
-  wayBackFor,
-} from '../../../records/ledger/way-back.ts';
+import { returnAdvice, runsBeforeReturn } from '../../../records/ledger/way-back.ts';
 import { workingAgainNote, worksAgain } from '../../../records/ledger/working-again.ts';
 import { type Caller, type SessionOptions, withDevicePool } from '../../caller.ts';
 import { folderOpener } from '../../devices/folder-checks.ts';
@@ -42,6 +31,7 @@ import { ledgerIn } from '../../project/read-ledger.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from './check-device.ts';
 import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from './check-report.ts';
+import { forgottenRetirementNotes, forgottenUsesNotes, wayBackNotes, weakSuccessorNotes } from './switch-off-notes.ts';
 import { unmatchedTrustNotes } from './unmatched-trust.ts';
 
 export interface CheckResult {
@@ -150,6 +140,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
           ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
           ...(migration === undefined ? [] : trustNotes(migration.file, checked, ledger)),
           ...forgottenUsesNotes(checked, ledger),
+          ...weakSuccessorNotes(checked, ledger),
         ],
         lostUses,
       },
@@ -225,78 +216,6 @@ function switchedOffUses(checked: CheckedDevice, ledger: Ledger, allowed: readon
 function workingAgainNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
   const working = objects.flatMap((object) => ('key' in object && worksAgain(object.key, ledger) ? object.key : []));
   return working.length === 0 ? [] : [workingAgainNote(head.device.name, working)];
-}
-
-function escrowAdvice(serial: string, ledger: Ledger): string {
-  const [name] = ledger.choicesOf(serial).flatMap(({ escrow }) => escrow ?? []);
-  if (name === undefined) return '';
-  return ` If the escrow device ${name} has the keys with these uses, you can instead run only the rollback, and then a second migration from ${name}.`;
-}
-
-/** Names the rollbacks for keys that are needed again after their retirement has begun. */
-function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
-  const serials = head.others.map(({ serial }) => serial);
-  const ways: WayBack[] = [];
-  const lacksManifest = ledger.manifestsOf(head.device.serial).some(({ problem }) => problem !== null);
-  const labels: string[] = [];
-  for (const object of objects) {
-    if (!('key' in object) || isCleared(object.result)) continue;
-    // Until the manifest can be read, nobody knows of a file that needs the old key.
-    if (lacksManifest && object.result.finding === 'unread-data' && object.result.file === undefined) continue;
-    const entry = ledger.find(object.key);
-    const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
-    if (runsOf([way]).length === 0) continue;
-    ways.push(way);
-    labels.push(checkRow(object).name ?? checkRow(object).label);
-  }
-  if (labels.length === 0) return [];
-  const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
-  return [
-    `The retirement has switched off uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
-  ];
-}
-
-/** A key without a use gets neither a proven copy nor a successor, so only the tools of the device lead on. */
-function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
-  const labels: string[] = [];
-  for (const object of objects) {
-    if (!('key' in object) || object.key.uses.length > 0 || isCleared(object.result)) continue;
-    const { finding } = object.result;
-    const { locator } = object.key;
-    // Other objects, such as stored secrets, often have no use from the start.
-    const isMissingKey = finding === 'only-here' && (locator.class === 'private' || locator.type === 'aes');
-    if (
-      (finding === 'other-key' || finding === 'lost-successor' || isMissingKey) &&
-      !ledger.find(object.key)?.isSwitchedOff
-    )
-      labels.push(shownName(object.key));
-  }
-  if (labels.length === 0) return [];
-  return [
-    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. If there was one, use its state directory. If that is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt any successors.`,
-  ];
-}
-
-/** If a use was switched off before the move, the copy lacks it too. No recorded run can switch it on again. */
-function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
-  const serials = head.others.map(({ serial }) => serial);
-  const labels: string[] = [];
-  const [uses, runs] = [new Set<string>(), new Set<string>()];
-  for (const object of objects) {
-    if (!('key' in object) || isCleared(object.result)) continue;
-    const entry = ledger.find(object.key);
-    if (entry === undefined || entry.isSwitchedOff) continue;
-    const lost = inheritedLosses(object.key, object.result.lost ?? []);
-    const moves = copyingRuns(entry, serials);
-    if (lost.length === 0 || moves.length === 0) continue;
-    labels.push(shownName(object.key));
-    for (const use of lost) uses.add(use);
-    for (const run of moves) runs.add(run);
-  }
-  if (labels.length === 0) return [];
-  return [
-    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has switched that off. The copies lack the same uses. To get complete copies, switch these uses on again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.${escrowAdvice(head.device.serial, ledger)}`,
-  ];
 }
 
 /** Throws `input-invalid` for a placeholder in a statement, and for a loss that has no such name. */
