@@ -9,6 +9,7 @@ import { describe } from './copy/describe.ts';
 import type { CopyDescription } from './copy/description.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { findSubstitute, isPretence, pretenceOf, type SubstituteSearch } from './find-substitute.ts';
+import { chosenName } from './name-owner.ts';
 import { OldKey } from './old-key.ts';
 import {
   type CopyKind,
@@ -96,6 +97,7 @@ async function readKey(context: GateContext, question: KeyQuestion): Promise<Key
     old,
     others: stays.devices,
     renamed: renamedVersions(context, record, own),
+    listedName: () => chosenName(ledger, record),
     fresh: question.fresh,
     confirmedSince: question.loss === 'use' ? undefined : receiptsSince(options.now()),
     allowedLosses: [...(question.allowedLosses ?? []), ...writtenLosses],

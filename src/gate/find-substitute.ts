@@ -68,6 +68,8 @@ export interface SubstituteSearch {
   readonly others: readonly DeviceIndex[];
   /** Returns further names under which a copy may be. They only suggest keys. */
   readonly renamed?: (() => Promise<readonly Locator[]>) | undefined;
+  /** Returns the name that the list of keys chooses for the copy. */
+  readonly listedName?: () => Locator;
   readonly fresh?: FreshArrival | undefined;
   /** If set, a receipt counts only if it is newer than this time, in milliseconds since the epoch. */
   readonly confirmedSince?: number | undefined;
@@ -208,6 +210,12 @@ async function* copiesOn(
     if (substitute === null) continue;
     yield substitute;
     if (isOneEnough && FINDINGS[substitute.finding].mayGo) return;
+  }
+  // Some stores cannot be searched by material, and the ledger may have lost the run that gave the new name.
+  for (const candidate of search.listedName === undefined ? [] : await index.namesakes(search.listedName())) {
+    if (tried.has(locatorName(candidate)) || candidate.class !== old.record.class) continue;
+    const substitute = await judgeCandidate(index, search, candidate, { known, isKnown: false });
+    if (substitute?.kind === 'copy') yield substitute;
   }
 }
 

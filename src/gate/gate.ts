@@ -28,7 +28,7 @@ import { describedCopies } from './copy/describe.ts';
 import { valueIn } from './copy/description.ts';
 import { findSubstitute, type SubstituteSearch } from './find-substitute.ts';
 import { allLabelsOn } from './label-lists.ts';
-import { otherOwnerOf } from './name-owner.ts';
+import { chosenName, otherOwnerOf } from './name-owner.ts';
 import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
 import { whyNoNewSuccessor } from './new-successor.ts';
 import { OldKey } from './old-key.ts';
@@ -91,6 +91,7 @@ export class Gate {
       old: new OldKey(own.bound, record, this.ledger.find(record), context.options.salt),
       others: new WhatStays(context, [device]).devices,
       renamed: renamedVersions(context, record, own),
+      listedName: () => chosenName(this.ledger, record),
       // The key has arrived, whatever uses its copy lacks.
       allowedLosses: USAGE_ATTRIBUTES,
       ignoresUsers: true,

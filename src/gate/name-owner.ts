@@ -17,7 +17,7 @@ import type { DeviceIndex } from './device-index.ts';
 import type { OldKey } from './old-key.ts';
 
 /** Returns the name that the list of keys gives to the copy, or else the name of the old key. */
-export function chosenName(ledger: Ledger, old: OldKey['record'] | KeyEntry): Pick<Locator, 'label' | 'id'> {
+export function chosenName(ledger: Ledger, old: OldKey['record'] | KeyEntry): Locator {
   const [newName] = ledger.choicesOf(old.locator.serial).flatMap((choices) => choices.newNameOf(namedKey(old)) ?? []);
   return renamed({ kind: 'key', device: '', locator: old.locator, newName }).locator;
 }

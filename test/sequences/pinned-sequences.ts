@@ -266,6 +266,22 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     left: 2,
   },
   {
+    name: 'the state directory has lost the run that gave a key in Vault its new name',
+    theme: 'to-vault',
+    victim: 'aes',
+    start: 0,
+    steps: ['edit keys rename aes', 'save', 'migrate', 'revert home 1', 'finish'],
+    left: 2,
+  },
+  {
+    name: 'the escrow copy of a pair is deleted after step 2',
+    theme: 'escrow',
+    victim: 'ec',
+    start: 4,
+    steps: ['delete spare', 'finish'],
+    left: 2,
+  },
+  {
     name: 'the new HSM and the state directory are lost after step 2',
     theme: 'files',
     victim: 'aes',

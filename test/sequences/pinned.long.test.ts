@@ -104,6 +104,17 @@ describe('sequences of commands and accidents', () => {
     await expect(player.play(sequence, { comparesScreens: true })).resolves.toBeDefined();
   });
 
+  it('keeps a copy that has moved again under a new name when the first run is rolled back', async () => {
+    const referee = await player.begin(THEMES['to-vault']);
+    const { fixture } = referee;
+    await player.continue(referee, ['migrate', 'edit keys rename aes', 'delete target', 'migrate']);
+    expect(fixture.transcript.join('\n')).not.toContain('another label than the list has now');
+    const [first] = fixture.runs;
+    expect((await referee.keyferry('home', ['rollback', first?.id ?? '', '--yes'])).code).toBe(0);
+    await player.continue(referee, ['finish']);
+    expect(referee.canGo).toBe(true);
+  });
+
   it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {
     const steps = ['rotate aes', 'change aes', 'change ec', 'finish'];
     expect((await player.play({ theme: 'vault-to-vault', victim: 'aes', start: 3, steps })).canGo).toBe(true);

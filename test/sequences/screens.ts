@@ -92,6 +92,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   const says = (name: KeyName, words: RegExp): boolean =>
     screen.split('\n').some((line) => line.includes(labelOf(name)) && words.test(line));
   const steps = theme.keys.filter((name) => says(name, FORGOTTEN_USES)).map((name) => `switch on ${labelOf(name)}`);
+  for (const name of theme.keys) if (says(name, /let the old key sign/)) steps.push(`switch on ${labelOf(name)}`);
   for (const name of theme.keys) if (says(name, FORGOTTEN_ENCRYPTION)) steps.push(`restore encrypt ${labelOf(name)}`);
   steps.push(...new Set(screen.match(/keyferry (rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/g)));
   if (papers?.manifestForm === 'broken' && screen.includes('files.csv')) steps.push('edit manifest labels');

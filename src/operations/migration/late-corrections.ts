@@ -40,13 +40,15 @@ export function lateCorrections(
 ): readonly string[] {
   const inputs = givenInputs(work);
   const namesByDifference = new Map<string, LateKey[]>();
-  for (const { record, to, by } of keys) {
+  for (const { record, route, to, by } of keys) {
     if (record.class === 'public' || record.versionOf !== undefined) continue;
     const arrival = ledger.find(record)?.arrival;
     if (arrival === undefined || arrival.locator.serial !== serial) continue;
     // The note is shown after the runs, when a successor that was deleted or given up has made way for the right one.
     const isGone = to === undefined || replacingStageOf(by) !== undefined;
     if (arrival.kind === 'successor' && (isGone || asksForAnother(work, record, arrival))) continue;
+    // The same holds for a copy that is lost and moves again.
+    if (arrival.kind !== 'successor' && (route === 'move' || route === 'move-pair')) continue;
     const label = givenLabel(arrival, record);
     const listing = listed?.get(locatorName(record.locator));
     // A prepared key has the names and the rights that people have given it.
