@@ -342,4 +342,11 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     start: 0,
     steps: ['migrate', 'revert home 2'],
   },
+  {
+    name: 'the state directory has forgotten the conversion of a data key whose old key has a copy',
+    theme: 'to-fips',
+    victim: 'rsa',
+    start: 0,
+    steps: ['edit algorithm add', 'migrate --allow-plaintext --cut-over', 'revert home 2'],
+  },
 ];

@@ -115,6 +115,23 @@ describe('sequences of commands and accidents', () => {
     expect(referee.canGo).toBe(true);
   });
 
+  it.each([
+    { what: 'an RSA key', theme: THEMES['to-fips'], edits: ['edit algorithm add'] },
+    { what: 'an AES key', theme: { ...THEMES.files, keys: ['aes'], dataKey: 'aes' }, edits: [] },
+  ] as const)('leads on if the ledger has forgotten the cut-over of the files of $what with a copy', async (row) => {
+    const referee = await player.begin(row.theme);
+    const steps = [...row.edits, 'save', 'migrate --allow-plaintext --cut-over', 'revert home 0'];
+    await player.continue(referee, steps);
+    const migrate = (...options: string[]) => referee.keyferry('home', ['migrate', ...options, '--yes', '--json']);
+    const forgotten = await migrate();
+    expect(forgotten.code).toBe(0);
+    expect(forgotten.json).toMatchObject({
+      next: 'keyferry migrate --cut-over --home home',
+      openWork: [{ what: 'file-cut-over', isDue: true }],
+    });
+    expect((await migrate('--cut-over')).json.next).toBe('keyferry retire --step 1 --home home');
+  });
+
   it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {
     const steps = ['rotate aes', 'change aes', 'change ec', 'finish'];
     expect((await player.play({ theme: 'vault-to-vault', victim: 'aes', start: 3, steps })).canGo).toBe(true);

@@ -166,7 +166,7 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options });
   const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes] };
   const ending = endingOf(command, { ...partsOf(draft), check: report, cutOverKeys: cutOverKeys || undefined });
-  return { ...ending, tasksIn: remaining.tasksIn.bind(remaining) };
+  return { ...ending, tasksIn: remaining.tasksIn.bind(remaining), forgottenCutOvers: planned.forgottenCutOvers };
 }
 
 async function recordCutOver({ options, callbacks }: Command, { work, found }: MigrationDraft): Promise<number> {

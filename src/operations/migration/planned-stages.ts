@@ -38,6 +38,8 @@ export class PlannedStages {
   readonly #unrecorded = new Map<Stage, number>();
   /** The manifests whose files are all proven to be in place, and recorded as such. */
   readonly #finished = new Set<string | undefined>();
+  /** See `Context.forgottenCutOvers`. */
+  readonly forgottenCutOvers = new Set<string>();
   /** See `ReadStage.certified`. */
   readonly certified = new Set<string>();
   readonly #heads: PlanHead[] = [];
@@ -106,7 +108,10 @@ export class PlannedStages {
     const status = this.#withLater(stage, alone);
     this.#plans.set(stage, { status, document });
     this.#heads.push(read.plan.head);
-    if (stage.name === 'cut-over' && known) this.#unrecorded.set(stage, await countUnrecorded(read.plan, stage, known));
+    if (stage.name === 'cut-over' && known) {
+      this.#unrecorded.set(stage, await countUnrecorded(read.plan, stage, known));
+      for (const path of forgottenCutOversIn(read.plan, known)) this.forgottenCutOvers.add(path);
+    }
     if (isConverting(stage.name) && known && (await isFinished(read.plan, stage, known)))
       this.#finished.add(stage.input?.manifest);
     const canBeFirst =
@@ -213,6 +218,11 @@ async function countUnrecorded({ items }: Plan, stage: Stage, { ledger, fileStat
   const late = await fileStates.lateWritesIn(`${stage.input?.manifest}.new`);
   return Math.max(count, late?.rows ?? 0);
 }
+
+const forgottenCutOversIn = ({ items }: Plan, { ledger }: FileKnowledge): readonly string[] =>
+  items.flatMap(({ action, source }) =>
+    action === 'duplicate' && source.kind === 'file' && ledger.files.placeOf(source.path) === 'old' ? source.path : [],
+  );
 
 const isExposingEscrow = ({ stage, exposesPlaintext, summary }: StageStatus): boolean =>
   stage === 'escrow' && exposesPlaintext && summary.move > 0;

@@ -51,7 +51,7 @@ export type Parts = Partial<Pick<MigrationDocument, Field>> & {
 };
 
 /** The way in which a command has ended. It refers to no plan and no survey, because the ledger needs their memory. */
-export interface Ending {
+export interface Ending extends Pick<Context, 'forgottenCutOvers'> {
   readonly work: OpenMigration;
   readonly parts: Parts;
   /** Returns the tasks that the command has found. The command waits for those that are due. */
@@ -70,7 +70,7 @@ export function interruptedParts(error: unknown, runs: readonly RunResult[]): Pa
 }
 
 export async function conclude(ending: Ending): Promise<MigrationResult> {
-  const { work, parts, plan } = ending;
+  const { work, parts, plan, forgottenCutOvers } = ending;
   const { options } = work;
   const known = await knownRuns(options.home, undefined, options);
   const migration = await followedBy(work, known.ledger);
@@ -81,7 +81,7 @@ export async function conclude(ending: Ending): Promise<MigrationResult> {
   const { document, exitCode } = documentOf(work, parts, waitingFor, counting);
   const due = own.filter(({ isDue }) => isDue);
   const progress = ending.progressOf(document, due);
-  const standing = standingOf(known, migration, progress);
+  const standing = standingOf(known, migration, { ...progress, forgottenCutOvers });
 
   // The ledger knows all waves. A command that has left its own wave unfinished speaks only of that wave.
   const rest = progress.unfinished === undefined ? standing.tasks : [];

@@ -28,6 +28,11 @@ export interface Context {
   readonly migration: FollowedMigration;
   /** Set directly after `migrate` has done all that it can. An object that is left then needs a person. */
   readonly attempt?: Attempt;
+  /**
+   * The paths of the files that a plan has found in place, although the ledger knows no conversion of them. They need
+   * only a cut-over, which records them.
+   */
+  readonly forgottenCutOvers?: ReadonlySet<string> | undefined;
 }
 
 export interface Attempt {
@@ -131,10 +136,12 @@ interface Files {
 
 const NO_FILES: Files = { old: [], exposed: [], ready: [], hasAny: false };
 
-function filesOf({ view }: OpenKey, { ledger, migration }: Context): Files {
+function filesOf({ view }: OpenKey, { ledger, migration, forgottenCutOvers }: Context): Files {
   if (!ledger.namesFiles) return NO_FILES;
   const { from, to } = migration;
-  const all = ledger.filesOf(view);
+  const isForgotten = ({ path, place }: ListedFile): boolean =>
+    place === 'old' && forgottenCutOvers?.has(path) === true;
+  const all = ledger.filesOf(view).map((file): ListedFile => (isForgotten(file) ? { ...file, place: 'ready' } : file));
   const old = all.filter((file) => awaitsConversion(file, ledger, migration));
   const canUnwrap = view.uses.includes('unwrap') || Boolean(migration.choices.inputs.allow_unwrap);
   const staysInside = (file: ListedFile): boolean =>

@@ -18,6 +18,7 @@ import { migrationOf, stageOf } from '../../records/plans/model.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type NextCommand, nextOfMigration, type Progress } from './next-command.ts';
+import type { Context } from './object-needs.ts';
 import { isChosen, isUnseen, recordedObjects, settledKeys } from './open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
 import { type Places, placesIn } from './places.ts';
@@ -31,7 +32,7 @@ export interface Standing {
   readonly next: NextCommand;
 }
 
-export interface StandingOptions extends Progress {
+export interface StandingOptions extends Progress, Pick<Context, 'forgottenCutOvers'> {
   /** The keys that the old device has now, if the command has read them. */
   readonly keys?: readonly (Locator & Versioned)[];
   readonly places?: Places;
@@ -41,9 +42,10 @@ export interface StandingOptions extends Progress {
 
 export function standingOf(known: KnownRuns, migration: FollowedMigration, options: StandingOptions = {}): Standing {
   const { ledger } = known;
-  const { places = placesIn(ledger), keys, namesAll } = options;
+  const { places = placesIn(ledger), keys, namesAll, forgottenCutOvers } = options;
+  const context = { ledger, migration, forgottenCutOvers };
   const limit = namesAll ? Number.POSITIVE_INFINITY : NAMED_OBJECTS;
-  const { tasks, waves } = openWorkOf(recordedObjects(ledger, places, migration, keys), { ledger, migration }, limit);
+  const { tasks, waves } = openWorkOf(recordedObjects(ledger, places, migration, keys), context, limit);
   const toRetire = settledKeys(ledger, places, migration);
   const settled = toRetire.filter((key) => !isUnseen(key, ledger));
   // The check has reported a key that may only have another name.
