@@ -162,9 +162,10 @@ export interface Finding {
     | 'lacks-usage'
     | 'lacks-hash'
     | 'lost-restrictions'
+    | 'shared-iv'
     | 'unusable-key'
     | 'no-pair-proof';
-  /** For the cause lacks-usage: the usages to choose from. For lost-restrictions: the names for allow-lost. */
+  /** For the cause lacks-usage: the usages to choose from. For lost-restrictions and shared-iv: the names for allow-lost. */
   readonly values?: readonly string[];
   /** For `note`: it only repeats what the plan is for, so a short plan leaves it out. */
   readonly isRoutine?: true;

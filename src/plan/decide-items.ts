@@ -68,7 +68,7 @@ function block(draft: Draft, why: string | Finding): void {
 /** An item of the plan whose action is not known yet. */
 export interface Candidate extends Pick<PlanItem, 'key' | 'label' | 'source'> {
   /** Why the item is blocked before any device is asked. */
-  readonly problem?: string | undefined;
+  readonly problem?: string | Finding | undefined;
   /** Why the item is skipped before any device is asked, even if it has a problem. */
   readonly skip?: string | undefined;
   readonly skipCause?: Draft['skipCause'];
