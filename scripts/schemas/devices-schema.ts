@@ -1,6 +1,6 @@
 /** schema/devices.schema.json: the devices file, with every adapter's drivers and their settings. */
 import type { AdapterSpec } from '../../src/device/adapter.ts';
-import { DEVICE_ENTRY, DEVICES, HOST_SETTINGS } from '../../src/playbook/devices-file.ts';
+import { DEVICE_ENTRY, DEVICES, HOST_SETTINGS, SIMULATOR_CONSENT } from '../../src/playbook/devices-file.ts';
 import { SECRET_SOURCES } from '../../src/playbook/secret-reference.ts';
 import type { ObjectShape } from '../../src/primitives/schema/shape.ts';
 import type { GeneratedFile } from '../docs/error-docs.ts';
@@ -65,7 +65,7 @@ function driverSchema(adapter: AdapterSpec, driver: string, shape: ObjectShape):
       adapter: { const: adapter.name, description: adapter.summary },
       driver: { const: driver },
       ...settings,
-      ...propertySchemas(HOST_SETTINGS.fields, {}),
+      ...propertySchemas({ ...HOST_SETTINGS.fields, ...SIMULATOR_CONSENT.fields }, {}),
     },
     required: ['adapter', 'driver', ...required],
     dependentRequired: { environment: ['host'], command: ['host'] },

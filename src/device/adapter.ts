@@ -334,6 +334,8 @@ export interface DeviceSettings {
   readonly driver: string;
   /** Checked against the driver's settings. Paths are absolute. */
   readonly values: Readonly<Record<string, unknown>>;
+  /** True if a simulator may get keys of real devices. */
+  readonly acceptsRealKeys?: true;
   /** Only for a device on another host. `values` then contains paths as they are in the devices file. */
   readonly remote?: RemoteHost;
   /** Only if the adapter is not part of keyferry. */

@@ -12,6 +12,8 @@ export interface DeviceDescription {
   readonly trust: Trust;
   /** True if `trust` is `software` only because the device does not say what it is. */
   readonly mayBeHardware?: true;
+  /** For a folder: the name of the simulator that has its key pair, and that took no real keys when it made it. */
+  readonly simulatedOpener?: string | undefined;
   /** Part of the plan's digest and of every locator, so a plan never runs on another device. */
   readonly serial: string;
   readonly label: string;

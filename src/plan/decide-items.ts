@@ -39,6 +39,7 @@ import { whyItemIsLeftOut, whyLeftOut } from './steps/left-out-steps.ts';
 import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts';
 import { withChanges } from './steps/preview-changes.ts';
 import { isKept, isRouteFixed, makesCopy, routeProblems, writesReceipt } from './steps/routes.ts';
+import { leakIn } from './steps/simulator-leaks.ts';
 import { isComparable, type PreviewContext, previewCalls } from './steps/step-preview.ts';
 import { takenNameFindings, withOwnCopies } from './target/name-findings.ts';
 import { isPreparedKeyUnproven, tieToServiceKeys } from './target/service-keys.ts';
@@ -335,6 +336,7 @@ async function previewItems(drafts: readonly Draft[], context: PreviewContext): 
   blockContradictions(drafts, context);
   noteUncompared(drafts, context);
   await previewFileSteps(drafts, context);
+  blockLeaks(drafts, context);
   await tryRoutes(drafts, context);
   for (const step of context.playbook.afterEach) {
     const moving = drafts.filter((draft) => draft.action === 'move');
@@ -405,6 +407,14 @@ async function previewFileSteps(drafts: readonly Draft[], context: PreviewContex
       draft.fileSteps = trial.calls.map(({ step }) => step.id);
     }
   }
+}
+
+function blockLeaks(drafts: readonly Draft[], { leaks = [] }: PreviewContext): void {
+  for (const draft of drafts.filter((each) => isOpen(each) || each.fileSteps !== undefined))
+    guard(draft, () => {
+      const leak = leakIn(leaks, draft.scope);
+      if (leak !== undefined) block(draft, leak);
+    });
 }
 
 /** plan-findings.ts has the contradictions that concern the whole plan. */

@@ -12,6 +12,7 @@ import { confirmationAdvice, uncomparedArrival } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
 import { mayRun, previewArguments } from './steps/preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './steps/routes.ts';
+import { leakIn } from './steps/simulator-leaks.ts';
 import { type PreviewContext, previewCalls } from './steps/step-preview.ts';
 import { placesOf, prepareProblems } from './target/target-room.ts';
 
@@ -56,6 +57,8 @@ export async function planFindings(
   for (const route of context.routes.filter((each) => isRouteFixed(each, context.planScope))) {
     blocks.push(...routeProblems(route, context.planScope, devices).map(({ reason }) => reason));
   }
+  const leak = leakIn(context.leaks ?? [], context.planScope);
+  if (leak !== undefined) blocks.push(leak);
   blocks.push(
     ...quorumProblems(playbook, approvers, context.planScope),
     ...canaryProblems(playbook),

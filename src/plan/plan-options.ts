@@ -9,6 +9,7 @@ import type { KeyList } from '../records/plans/key-list.ts';
 import type { PlanFindings } from './plan-findings.ts';
 import type { Limits, PlanProgress } from './plan-items.ts';
 import type { Pin } from './saved/pin.ts';
+import type { Leak } from './steps/simulator-leaks.ts';
 import type { TrialMemory } from './wrapping/trials.ts';
 
 export interface MakePlanOptions {
@@ -42,6 +43,8 @@ export interface MakePlanOptions {
   readonly openFolders?: OpenFolders;
   readonly escrows?: readonly BoundDevice[];
   readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
+  /** The steps that would let a simulator read a real secret. */
+  readonly leaks?: readonly Leak[];
   /** Looks at devices that the playbook does not name. Default: nothing. */
   readonly lookAround?: () => Promise<PlanFindings>;
   /** The results of the trials that earlier plans of the same command have made. */

@@ -46,6 +46,7 @@ export async function beginPlanning(options: MakePlanOptions): Promise<Planning>
     salt: options.fingerprint ? salt : null,
     routes: routesOf(playbook),
     ledger,
+    leaks: options.leaks,
     override: options.override,
     migration: options.migration,
     isSurvey: options.isSurvey,

@@ -67,6 +67,17 @@ export const HOST_SETTINGS: ObjectShape = {
   },
 };
 
+/** Every entry can have this setting, because an adapter from outside can be a simulator under any driver. */
+export const SIMULATOR_CONSENT: ObjectShape = {
+  kind: 'object',
+  fields: {
+    'accepts-real-keys': optional({
+      kind: 'boolean',
+      description: 'true: this simulator may get keys of real devices, although it stores them in plaintext',
+    }),
+  },
+};
+
 /** The shape of a devices file. */
 export const DEVICES: ObjectShape = {
   kind: 'object',
@@ -229,7 +240,9 @@ function readDevice(
   });
   const isOfHost = (key: string): boolean => Object.hasOwn(HOST_SETTINGS.fields, key);
   const remote = readRemote(part(isOfHost), check);
-  const settings = part((key) => key !== 'adapter' && key !== 'driver' && !isOfHost(key));
+  const isConsent = (key: string): boolean => Object.hasOwn(SIMULATOR_CONSENT.fields, key);
+  const consent = asRecord(checkShape(part(isConsent), SIMULATOR_CONSENT, check));
+  const settings = part((key) => key !== 'adapter' && key !== 'driver' && !isOfHost(key) && !isConsent(key));
   // Paths on another host are checked there.
   const { path: _, ...withoutPaths } = check;
   const values = checkShape(settings, shape, remote === undefined ? check : withoutPaths);
@@ -240,6 +253,7 @@ function readDevice(
     extends: adapter.extends,
     ...(provides && { provides }),
     ...(conventions && { conventions }),
+    ...(consent['accepts-real-keys'] === true && { acceptsRealKeys: true as const }),
     driver,
     values: asRecord(values),
   };

@@ -10,7 +10,7 @@ import { MigrationFixture, simulated } from '../support/migration/migration-fixt
 
 const files = keystoreFolder();
 writeCertifiedKeys(files);
-const TARGET = simulated('target', 'pkcs11');
+const TARGET = simulated('target', 'pkcs11', ', accepts-real-keys: true');
 const text = (...names: string[]): string => names.map((name) => files.read(name)).join('');
 const block = (label: string): string => `-----BEGIN ${label}-----\nc2VjcmV0\n-----END ${label}-----\n`;
 const jwkOf = (name: string) => new X509Certificate(files.read(name)).publicKey.export({ format: 'jwk' });

@@ -18,7 +18,7 @@ import { MigrationFixture, simulated } from '../support/migration/migration-fixt
 import { imitateFipsMode } from '../support/runner/fips-mode.ts';
 import { putAuthenticationKey } from '../support/yubihsm/yubihsm-commands.ts';
 
-const TARGET = simulated('target', 'pkcs11');
+const TARGET = simulated('target', 'pkcs11', ', accepts-real-keys: true');
 const LEAVING = ['--leave', 'leave.csv'];
 
 const check = (fixture: MigrationFixture, code: number, ...args: string[]): Promise<CheckDocument> =>

@@ -31,7 +31,7 @@ test('retire --items lists every key that step 3 would destroy, also during the 
 
 test('migrate says that a simulated target cannot take the place of a real keystore', async () => {
   const fixture = new MigrationFixture(
-    `  source: { adapter: keystore, driver: file, path: data.jwk }\n${simulated('target', 'pkcs11')}`,
+    `  source: { adapter: keystore, driver: file, path: data.jwk }\n${simulated('target', 'pkcs11', ', accepts-real-keys: true')}`,
   );
   const k = Buffer.alloc(32, 'some key').toString('base64url');
   fixture.write('data.jwk', JSON.stringify({ kty: 'oct', alg: 'A256GCM', kid: 'data', k }));

@@ -13,7 +13,7 @@ write(
   'devices.yaml',
   `devices:
   source: { adapter: keystore, driver: file, path: store, password: { env: PASSWORD } }
-  target: { adapter: pkcs11, driver: simulated, state: target }\n`,
+  target: { adapter: pkcs11, driver: simulated, accepts-real-keys: true, state: target }\n`,
 );
 
 async function expectRefusal(args: readonly string[], cause: string): Promise<void> {

@@ -55,7 +55,7 @@ test('32 bytes need no confirmation, and other lengths wait for a hash', async (
 
 test('a row counts more than a key file, and a key file more than the input', async () => {
   const source = '  source: { adapter: keystore, driver: file, path: keys.json }\n';
-  const fixture = new MigrationFixture(source + KMS_TARGET + simulated('spare', 'pkcs11'));
+  const fixture = new MigrationFixture(source + KMS_TARGET + simulated('spare', 'pkcs11', ', accepts-real-keys: true'));
   const jwk = (kid: string, bytes: number, alg?: string) => ({
     kty: 'oct',
     kid,

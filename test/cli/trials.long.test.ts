@@ -29,7 +29,7 @@ function twoTokens(listed: readonly string[] | null = MECHANISMS) {
     (name) =>
       `  ${name}: { adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${name}-token, pin: { env: PIN } }\n`,
   );
-  const kms = '  cloud: { adapter: kms, driver: simulated, state: cloud }\n';
+  const kms = '  cloud: { adapter: kms, driver: simulated, accepts-real-keys: true, state: cloud }\n';
   writeFileSync(join(cwd, 'devices.yaml'), `devices:\n${entries.join('')}${kms}`, { mode: 0o600 });
   return {
     cwd,

@@ -128,7 +128,7 @@ test('a mistyped name under trust is reported, and so is a wave in place of a pl
 
 test('a key file that cannot move gets its own reason', async () => {
   const source = '  source: { adapter: keystore, driver: file, path: wallet }\n';
-  const fixture = new MigrationFixture(source + simulated('target', 'pkcs11'));
+  const fixture = new MigrationFixture(source + simulated('target', 'pkcs11', ', accepts-real-keys: true'));
   fixture.write('wallet', JSON.stringify({ crypto: { ciphertext: '00', kdf: 'scrypt' }, version: 3 }));
   expect(await screenOf(fixture, 'keys source')).toContain('Ethereum');
 

@@ -18,7 +18,8 @@ function withKeys(certificates: Readonly<Record<string, string | null>>, target?
   makeSoftHsmToken({ dir, label: 'new' });
   const device = (name: string, label: string): string =>
     `  ${name}: { adapter: pkcs11, driver: pkcs11, module: ${module}, token: ${label}, pin: { env: PIN } }\n`;
-  const newDevice = target === undefined ? device('target', 'new') : simulated('target', target);
+  const newDevice =
+    target === undefined ? device('target', 'new') : simulated('target', target, ', accepts-real-keys: true');
   const fixture = new MigrationFixture(device('source', token) + newDevice, env);
   const run = (line: string): void => {
     execFileSync('sh', ['-c', line], { cwd: fixture.dir, env: { ...process.env, ...env }, stdio: 'pipe' });

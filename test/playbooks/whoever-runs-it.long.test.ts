@@ -32,7 +32,7 @@ const FROM_KEY_FILE: PlaybookRun = {
   prepare(fixture) {
     const key = { kty: 'oct', kid: 'payments-0001', alg: 'A256GCM', k: randomBytes(32).toString('base64url') };
     const source = { adapter: 'keystore', driver: 'file', path: 'key.jwk' };
-    const target = { adapter: 'cloudhsm', driver: 'simulated', state: 'state/target' };
+    const target = { adapter: 'cloudhsm', driver: 'simulated', 'accepts-real-keys': true, state: 'state/target' };
     fixture.write('key.jwk', JSON.stringify(key));
     fixture.write(fixture.devices, stringify({ devices: { source, target } }));
   },
@@ -68,6 +68,7 @@ async function withConnectors<Result>(fixture: PlaybookFixture, use: () => Promi
     const login = { 'authentication-key': '0001', password: { file: '.keyferry/password' } };
     file.devices[name] = { adapter, driver: 'connector', url: connector?.facts.url, ...login };
   }
+  for (const device of Object.values<Record<string, unknown>>(file.devices)) device['accepts-real-keys'] = true;
   fixture.write(fixture.devices, stringify(file));
   try {
     return await use();

@@ -185,7 +185,14 @@ test('to AWS KMS', async () => {
   const playbook = readFileSync(join(REPOSITORY, 'playbooks/cloudhsm-to-kms.yaml'), 'utf8');
   writeFileSync(join(dir, 'to-kms.yaml'), playbook.replaceAll('-sha256', '-sha1'));
   const quotas = Object.fromEntries(Object.keys(DEFAULT_QUOTAS).map((name) => [name, 0]));
-  const account = { adapter: 'kms', driver: 'simulated', region: 'eu-west-1', state: 'kms', quotas };
+  const account = {
+    adapter: 'kms',
+    driver: 'simulated',
+    'accepts-real-keys': true,
+    region: 'eu-west-1',
+    state: 'kms',
+    quotas,
+  };
   const { blocked } = await run('to-kms.yaml', { cluster: hsm('old', 'cloudhsm'), account });
   const arrived = new Map((await keysInKms(join(dir, 'kms'))).map(({ label, print }) => [label, print]));
   expectSame(arrived, blocked, (length) => [28, 32, 48, 64].includes(length));

@@ -54,7 +54,7 @@ export function using<Opened extends { close(): void }, Result>(
 
 const simulated =
   (adapter: string, more = {}) =>
-  (state: string) => ({ adapter, driver: 'simulated', state, ...more });
+  (state: string) => ({ adapter, driver: 'simulated', 'accepts-real-keys': true, state, ...more });
 
 /** Vault and AWS KMS keep a key in base64, and its type decides its uses. They read only their own ciphertexts. */
 export function serviceKey(label: string, base64: string, type: KeySpec['type']): DeviceKey {

@@ -4,6 +4,7 @@
  */
 
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
+import { join } from 'node:path';
 import type { CarriesKeys, FolderFacts } from '../../device/abilities.ts';
 import type {
   ActionCall,
@@ -27,6 +28,7 @@ import { groupRepeated } from '../../device/kit/repeated-keys.ts';
 import type { SiteAnswer } from '../../device/receipts.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { certificateFields } from '../../primitives/formats/certificates/certificate-fields.ts';
+import { ADDRESS_FILE, simulatorIn } from '../../primitives/keys/address-fingerprint.ts';
 import { FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
   carriesMark,
@@ -38,7 +40,7 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { spkiFromPem } from '../../primitives/keys/public-key.ts';
 import { EVIDENCE_CURVES, keyProblem } from '../../primitives/keys/signing-key.ts';
-import { pemFrom, readNamedFile } from '../../primitives/storage/read-file.ts';
+import { pemFrom, readNamedFile, textFrom } from '../../primitives/storage/read-file.ts';
 import { requireTrustworthy } from '../../primitives/storage/trusted-file.ts';
 import { PARCEL_ACTIONS } from './actions/actions.ts';
 import { PACKING_MECHANISMS } from './p11wrap-form.ts';
@@ -66,6 +68,7 @@ export async function openParcel(
     adapter,
     driver,
     trust: 'software',
+    simulatedOpener: simulatorIn(textFrom(readNamedFile(join(parcel.folder, ADDRESS_FILE)))),
     serial: parcel.serial,
     label: parcel.folder,
     manufacturer: '',

@@ -5,9 +5,10 @@ import type { FileStates } from '../../device/built-in/file-states.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';
-import { deviceUses, usedObjects } from '../../plan/steps/device-use.ts';
+import { deviceUses, scopeOfSource, usedObjects } from '../../plan/steps/device-use.ts';
 import { differencesOf, hasGatedStep, losingRoles, needsLedger } from '../../plan/steps/gated-steps.ts';
 import { lockedDevices, usableMechanisms } from '../../plan/steps/routes.ts';
+import { type Leak, leakIn, simulatorLeaks } from '../../plan/steps/simulator-leaks.ts';
 import { actionsIn, actionsOf } from '../../playbook/actions.ts';
 import { bindContracts, contractRoles } from '../../playbook/bind-contracts.ts';
 import { bindDevices } from '../../playbook/bind-devices.ts';
@@ -53,6 +54,8 @@ export interface BoundPlaybook {
   /** The escrow devices of the keys that the playbook switches off or destroys. */
   readonly escrows: readonly BoundDevice[];
   readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
+  /** The steps that would let a simulator read a real secret. */
+  readonly leaks: readonly Leak[];
   /** Looks for the key pair of a folder into which the playbook packs keys. The playbook does not name its device. */
   lookAround(): Promise<PlanFindings>;
   /**
@@ -233,10 +236,29 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     escrows,
     readers,
     ledger,
+    leaks: simulatorLeaks(playbook, devices, file.devices),
     inventory: { keys: null },
     ...folders,
     ...claims,
   };
+}
+
+/** Rejects with `plan-blocked`. A stored plan may be older than the devices file, or than this rule. */
+export async function requireNoLeak(
+  { playbook, inputs, leaks }: BoundPlaybook,
+  items: AsyncIterable<PlanItem> | Iterable<PlanItem>,
+): Promise<void> {
+  if (leaks.length === 0) return;
+  const requireSafe = (source?: PlanItem['source']): void => {
+    const leak = leakIn(leaks, scopeOfSource(playbook, inputs, source));
+    if (leak === undefined) return;
+    throw new KeyferryError('plan-blocked', `Nothing was done, because ${leak}.`, {
+      hint: 'Repeat this command after you have added that line. With another device, make a new plan.',
+    });
+  };
+  requireSafe();
+  for await (const { action, fileSteps, source } of items)
+    if (action === 'move' || fileSteps !== undefined) requireSafe(source);
 }
 
 interface Claimant extends Pick<BoundPlaybook, 'playbook' | 'inputs'> {

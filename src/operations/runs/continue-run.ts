@@ -24,7 +24,7 @@ import { laterCopies } from '../project/key-history.ts';
 import { packageVersion } from '../project/package-files.ts';
 import { recordOf, withDevicesOf } from '../project/read-run.ts';
 import { joinDatabaseOfRun } from '../project/shared-database.ts';
-import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { type BoundPlaybook, bindPlaybook, pinnedPlaybook, requireNoLeak } from './bound-playbook.ts';
 import type { Follow } from './start-run.ts';
 import { watchMigration } from './watch-migration.ts';
 
@@ -148,6 +148,7 @@ export async function takeRun<Result>(
     const bound = await bindPlaybook(caller, pinned, bind);
     try {
       checkPlanDevices(plan, bound.devices);
+      if (!isUndoing) await requireNoLeak(bound, itemsOf(owned, states));
       if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
       await bound.claimItems(() => itemsOf(owned, states), false);

@@ -25,7 +25,7 @@ import { runsIn } from '../project/find-run.ts';
 import { readPlaybook } from '../project/named-playbook.ts';
 import { namedPlaybook, packageVersion } from '../project/package-files.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
-import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { type BoundPlaybook, bindPlaybook, pinnedPlaybook, requireNoLeak } from './bound-playbook.ts';
 import { recordWorkingKeys } from './record-refusal.ts';
 import type { ReadyRun } from './start-run.ts';
 
@@ -123,6 +123,7 @@ export async function planFor(
       escrows: bound.escrows,
       readers: bound.readers,
       lookAround: bound.lookAround,
+      leaks: bound.leaks,
       trials: caller.trials,
       fileStates,
       fingerprint: options.fingerprint,
@@ -227,6 +228,7 @@ async function withPlanFile<Result>(
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
     requirePlannedDevices(plan.head, bound);
+    await requireNoLeak(bound, plan.items);
     await bound.claimItems(() => plan.items);
     const since = await compareInventory(plan, bound.devices, bound.playbook, {
       onInventory: (keys) => {

@@ -45,14 +45,9 @@ export function* usedObjects(
   inputs: Inputs,
   item: Pick<PlanItem, 'source' | 'label'> | null,
 ): Iterable<UsedObject> {
-  const { over, prepare, each, afterEach } = playbook;
+  const { prepare, each, afterEach } = playbook;
   const source = item?.source;
-  const scope: Scope = {
-    inputs,
-    steps: {},
-    ...(source?.kind === 'key' && over?.kind === 'keys' ? { key: keyScope(source.record, over.from, source) } : {}),
-    ...(source?.kind === 'file' ? { item: itemScope(source) } : {}),
-  };
+  const scope = scopeOfSource(playbook, inputs, source);
   for (const step of item === null ? prepare : [...each, ...afterEach]) {
     const device = devices.get(step.target);
     if (device === undefined || !leavesObject(step, playbook) || !mayRun(step, scope)) continue;
@@ -62,6 +57,14 @@ export function* usedObjects(
       yield { device, name: `from ${source.kind === 'key' ? locatorName(source.record.locator) : source.path}`, label };
   }
 }
+
+/** The values that expressions can use for an item before any step has run. */
+export const scopeOfSource = ({ over }: Playbook, inputs: Inputs, source?: PlanItem['source']): Scope => ({
+  inputs,
+  steps: {},
+  ...(source?.kind === 'key' && over?.kind === 'keys' ? { key: keyScope(source.record, over.from, source) } : {}),
+  ...(source?.kind === 'file' ? { item: itemScope(source) } : {}),
+});
 
 /** True if the step creates an object that stays on the device, or gives key material to one. */
 function leavesObject(step: Step, playbook: Playbook): boolean {

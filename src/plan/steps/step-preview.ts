@@ -22,6 +22,7 @@ import type { Trials } from '../wrapping/trials.ts';
 import type { PreparedChanges } from './changed-keys.ts';
 import { comparedCopy, confirmationAdvice } from './comparisons.ts';
 import { arrivalDevices, commonFingerprints, type WrappingSteps, writesReceipt } from './routes.ts';
+import type { Leak } from './simulator-leaks.ts';
 
 type Findings = readonly Finding[];
 
@@ -40,6 +41,8 @@ export interface PreviewContext {
   readonly challengedCopies?: ChallengedCopies;
   /** Absent if the steps are previewed only to find copies that exist already. */
   readonly trials?: Trials;
+  /** Absent if the plan is never run. */
+  readonly leaks?: readonly Leak[] | undefined;
   /** The reason with which the operator overrides the gate. */
   readonly override?: string | undefined;
   /** The name of the migration whose stage is planned. */

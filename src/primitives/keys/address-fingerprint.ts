@@ -9,6 +9,11 @@ import { createHash } from 'node:crypto';
 /** The name of the file with the public key, in the folder that people carry. */
 export const ADDRESS_FILE = 'to.pem';
 
+/** The line in that file which says that a simulator has the private key. Readers of PEM skip it. */
+export const simulatorLine = (name: string): string => `The private key is in the simulator ${name}\n`;
+export const simulatorIn = (text: string): string | undefined =>
+  /The private key is in the simulator (\S+)/.exec(text)?.[1];
+
 export type Keeper = 'hsm' | 'file';
 
 /** 128 bits. Nobody can make another key with the same digits. */

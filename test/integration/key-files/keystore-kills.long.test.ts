@@ -32,7 +32,7 @@ async function killed(playbook: 'to-hsm' | 'to-kms', moment: Moment) {
     `${name}/devices.yaml`,
     `devices:
   source: { adapter: keystore, driver: file, path: ${file} }
-  target: { adapter: ${adapter}, driver: simulated, state: target }\n`,
+  target: { adapter: ${adapter}, driver: simulated, accepts-real-keys: true, state: target }\n`,
   );
   const inputs = ['-i', playbook === 'to-hsm' ? 'wrapping_bits=2048' : 'usage=SIGN_VERIFY'];
   const signals = [{ signal: 'SIGKILL', isStored: true, ...moment }] as const;

@@ -13,7 +13,7 @@ folder.write(
   'devices.yaml',
   `devices:
   source: { adapter: keystore, driver: file, path: data.jwk }
-  target: { adapter: pkcs11, driver: simulated, state: target }\n`,
+  target: { adapter: pkcs11, driver: simulated, accepts-real-keys: true, state: target }\n`,
 );
 const keyferry = (line: string) => runCli(line.split(' '), { cwd: folder.dir });
 

@@ -38,7 +38,7 @@ async function aFixture(source: string, target: string, extractable = true): Pro
   const entry = (role: string, adapter: string) =>
     adapter === 'keystore'
       ? `  ${role}: { adapter: keystore, driver: file, path: keys.json }\n`
-      : `  ${role}: { adapter: ${adapter}, driver: simulated, state: ${role}${SETTINGS[adapter] ?? ''}${role === 'source' && adapter === 'kms' ? OTHER_ACCOUNT : ''} }\n`;
+      : `  ${role}: { adapter: ${adapter}, driver: simulated, accepts-real-keys: true, state: ${role}${SETTINGS[adapter] ?? ''}${role === 'source' && adapter === 'kms' ? OTHER_ACCOUNT : ''} }\n`;
   fixture.write(fixture.devices, `devices:\n${entry('source', source)}${entry('target', target)}`);
   if (source === 'keystore') {
     const pairs = {

@@ -13,7 +13,10 @@ test('plans name the trust flags, and check counts them', async () => {
     const settings = { module, token, pin: { env: 'PIN' }, 'library-parameters': parameters };
     return `  ${name}: ${JSON.stringify({ adapter: 'pkcs11', driver: 'pkcs11', ...settings })}\n`;
   };
-  fixture.write('devices.yaml', `devices:\n${entry('source')}${simulated('target', 'pkcs11')}`);
+  fixture.write(
+    'devices.yaml',
+    `devices:\n${entry('source')}${simulated('target', 'pkcs11', ', accepts-real-keys: true')}`,
+  );
   fixture.write('noise', randomBytes(64));
   const certutil = (...args: readonly string[]): Buffer =>
     execFileSync('certutil', [...args, '-d', 'sql:source', '-f', 'source/pin'], { cwd: fixture.dir, stdio: 'pipe' });

@@ -23,7 +23,7 @@ const module = PlainModule.load(SOFTHSM_MODULE);
 const [OLD, NEW] = [module.open('old-hsm', SOURCE_PIN), module.open('new-hsm', TARGET_PIN)];
 appendFileSync(
   join(dir, 'devices.yaml'),
-  `  pretend: { adapter: pkcs11, driver: simulated, state: pretend }
+  `  pretend: { adapter: pkcs11, driver: simulated, accepts-real-keys: true, state: pretend }
   limited: { adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: new-hsm, pin: { env: TARGET_PIN }, capabilities: { fingerprints: [encrypt-ecb] } }
 `,
 );

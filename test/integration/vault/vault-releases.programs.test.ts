@@ -38,8 +38,8 @@ test('OpenBao gets a chain without its root of version 1, from a file and from V
   files.openssl('x509 -req -in leaf.csr -CA root.crt -CAkey root.pem -out leaf.crt');
   const fixture = new MigrationFixture(
     '  source: { adapter: keystore, driver: file, path: signer.pem }\n' +
-      simulated('vault', 'vault') +
-      ['bao', 'second'].map((name) => simulated(name, 'vault', ', product: openbao')).join(''),
+      simulated('vault', 'vault', ', accepts-real-keys: true') +
+      ['bao', 'second'].map((name) => simulated(name, 'vault', ', product: openbao, accepts-real-keys: true')).join(''),
   );
   fixture.write('signer.pem', ['leaf.pem', 'leaf.crt', 'root.crt'].map(files.read).join(''));
   const move = (playbook: string, from: string, to: string) => {

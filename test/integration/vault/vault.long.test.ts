@@ -50,7 +50,7 @@ conformance(
 
 const VAULT = 'adapter: vault, driver: https';
 const OLD = `${VAULT}, mount: old, token: { env: OLD_TOKEN }`;
-const SIMULATED = 'adapter: pkcs11, driver: simulated, state: state/hsm';
+const SIMULATED = 'adapter: pkcs11, driver: simulated, accepts-real-keys: true, state: state/hsm';
 const behind = (address: string): string => `${VAULT}, address: "${address}", token: { env: VAULT_TOKEN }`;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const bytesOf = (result: string): Buffer => Buffer.from(result.split(':')[2] ?? '', 'base64');

@@ -29,7 +29,8 @@ interface Fixture {
 function aFixture(token: string, env: Readonly<Record<string, string>> = {}): Fixture {
   const dir = folderOfTest();
   const write = (name: string, text: string): void => writeFileSync(join(dir, name), text, { mode: 0o600 });
-  const account = '{ adapter: kms, driver: simulated, region: eu-west-1, state: state/account }';
+  const account =
+    '{ adapter: kms, driver: simulated, accepts-real-keys: true, region: eu-west-1, state: state/account }';
   const devices = (settings: string): void =>
     write('devices.yaml', `devices:\n  token: { adapter: yubihsm, ${settings} }\n  account: ${account}\n`);
   devices(token);

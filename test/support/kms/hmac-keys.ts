@@ -7,7 +7,7 @@ import { MigrationFixture, simulated } from '../migration/migration-fixture.ts';
 import { template } from '../pkcs11/cryptoki-templates.ts';
 import { NO_QUOTAS } from './kms-route-files.ts';
 
-export const KMS_TARGET = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
+export const KMS_TARGET = simulated('target', 'kms', `, accepts-real-keys: true, quotas: ${JSON.stringify(NO_QUOTAS)}`);
 
 interface HmacKey {
   readonly label: string;

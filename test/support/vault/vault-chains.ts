@@ -60,7 +60,7 @@ export async function playChains({ fixture, files, mount, isSimulated, chainOf }
   expect((await run('to-vault', '-i', 'exportable=true')).code).toBe(0);
   expect([subjectsIn(await chainOf('chained', 1))[0], await findings()]).toEqual(['CN=leaf', into('lost-certificate')]);
 
-  use(mount.asSource, 'adapter: pkcs11, driver: simulated, state: state/hsm');
+  use(mount.asSource, 'adapter: pkcs11, driver: simulated, accepts-real-keys: true, state: state/hsm');
   expect(await run('to-hsm', '-i', 'prefix=chained', '-i', 'without_certificates=true')).toMatchObject({ code: 0 });
   expect(await findings()).toEqual(outOf('lost-certificate'));
   expect(await run('to-hsm', '-i', 'prefix=chained')).toMatchObject({ code: 0 });

@@ -1,8 +1,10 @@
 /** write writes a public key, certificates or a wrapped key to a file. */
 
-import { fileAction } from '../../../device/built-in/connection.ts';
+import { basename } from 'node:path';
+import { type FileServices, fileAction } from '../../../device/built-in/connection.ts';
 import { block, note } from '../../../device/kit/action.ts';
 import { changes, creates, REWRITTEN } from '../../../device/kit/predictions.ts';
+import { ADDRESS_FILE, simulatorLine } from '../../../primitives/keys/address-fingerprint.ts';
 import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
 import { readRegularFile } from '../../../primitives/storage/read-file.ts';
 import { artifactBytes, type FileContent, forecastOf, reconcileArtifacts, writeArtifacts } from '../artifact.ts';
@@ -11,9 +13,17 @@ import { folderFindings } from '../paths.ts';
 import { artifact, text } from './arguments.ts';
 import { contentProblem } from './read.ts';
 
-const filesOf = (args: { path: string; data: unknown; replace?: boolean | undefined }): readonly [FileContent] => [
-  { path: args.path, bytes: artifactBytes(args.data), replace: args.replace },
-];
+/** The site that packs a folder cannot see the device that opens it, so the wrapping key names a simulator. */
+function filesOf(
+  { devices }: FileServices,
+  { path: file, data, replace }: { path: string; data: unknown; replace?: boolean | undefined },
+): readonly [FileContent] {
+  const simulator = [...devices.values()].find(
+    ({ settings, description }) => description.trust === 'simulated' && settings.acceptsRealKeys !== true,
+  );
+  const line = simulator && basename(file) === ADDRESS_FILE ? simulatorLine(simulator.settings.name) : '';
+  return [{ path: file, bytes: Buffer.concat([artifactBytes(data), Buffer.from(line)]), replace }];
+}
 
 function hasCertificate(file: string): boolean {
   const start = '-----BEGIN CERTIFICATE-----';
@@ -50,7 +60,7 @@ export const writeFile = fileAction({
       ? [note(`${there}; the step fails if the new key is another one`)]
       : [block(`${there}; move it, or choose another folder`)];
   },
-  expect: async (_connection, { args }) => forecastOf(filesOf(args)),
-  perform: (connection, { args }) => writeArtifacts(connection, filesOf(args)),
+  expect: async (connection, { args }) => forecastOf(filesOf(connection, args)),
+  perform: (connection, { args }) => writeArtifacts(connection, filesOf(connection, args)),
   reconcile: (connection, { args, expectation }) => reconcileArtifacts(connection, expectation, [args.path]),
 });
