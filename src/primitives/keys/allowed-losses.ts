@@ -8,11 +8,19 @@ export const HMAC_TYPE = 'hmac-type';
 /** With this consent, the label or alias of a key may find another key, because applications search by id. */
 export const NAME_LOSS = 'name';
 
+/** With this consent, keys may come from files of a parcel that no signature covers. */
+export const SIGNATURE_LOSS = 'signature';
+
+/** With this consent, a copy may be retired in favour of its original, because the applications return to that. */
+export const COPY_LOSS = 'copy';
+
 export const LOSS_NAMES: readonly string[] = [
   ...RESTRICTION_NAMES,
   ...USAGE_ATTRIBUTES,
   'sign-recover',
   HMAC_TYPE,
+  SIGNATURE_LOSS,
+  COPY_LOSS,
   NAME_LOSS,
 ];
 
