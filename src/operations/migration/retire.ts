@@ -10,7 +10,6 @@ import type { KeyView } from '../../records/ledger/entry.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { hasComeFrom } from '../../records/ledger/way-back.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { type Caller, withDevicePool } from '../caller.ts';
@@ -243,15 +242,9 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const keyList = { ...chosenKeys(locators, listed), skipsFixedHalves: migration.choices.isWithoutSwitchOff };
   const onlyStates = step === 2 && !keys.switchesOffAny(due);
   const next = step === undefined || due.length === 0 ? null : { step, onlyStates, keyList, input };
-  const serials = report.head.others.map((other) => other.serial);
-  const direction = locators.some((key) => hasComeFrom(ledger, key, serials)) ? [wayBackNote(work)] : [];
-  const warnings = [...direction, ...(step === 2 ? slowClockNotes(ledger) : [])];
+  const warnings = step === 2 ? slowClockNotes(ledger) : [];
   return { parts, tasks, waitingFor: waitsOf(tasks, migration), next, lastWarnings, warnings };
 }
-
-/** A way back is allowed, but it looks exactly like a slip. */
-const wayBackNote = ({ migration: { from, to, file } }: OpenMigration): string =>
-  `THIS RETIRES THE COPIES that keyferry has brought from ${to} to ${from}. Unless you are returning to ${to}, "from" and "to" are swapped in ${file}.`;
 
 /** This is no refusal, because the clock of the earlier runs may have been the wrong one. */
 function slowClockNotes({ knownAt }: Ledger): readonly string[] {
