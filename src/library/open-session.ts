@@ -31,6 +31,7 @@ import { keysToRetry } from '../operations/runs/retry-run.ts';
 import { nothingToRollBack, owesManifest, rollbackJson, withRollback } from '../operations/runs/roll-back-run.ts';
 import { start } from '../operations/runs/start-run.ts';
 import { readRunRecord } from '../operations/status/run-record.ts';
+import { keepSalts } from '../plan/saved/kept-salts.ts';
 import { writePlanFile } from '../plan/saved/plan-file.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import { workOf } from '../records/plans/work.ts';
@@ -154,7 +155,10 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
         } as const;
         const bound = await bindPlaybook(caller, await readPlaybook(playbook, options), bind);
         const plan = await planFor(caller, bound, { ...options, fingerprint: true }).finally(bound.close);
-        if (given.out !== undefined) await writePlanFile(given.out, plan, { force: false });
+        if (given.out !== undefined) {
+          keepSalts(options.home, [plan]);
+          await writePlanFile(given.out, plan, { force: false });
+        }
         return asJson(planJson(plan));
       }),
     run: (playbook, given = {}) =>

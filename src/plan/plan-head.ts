@@ -2,7 +2,8 @@
 import { groundsInWords, hasGrounds } from '../gate/grounds.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
-import { type HeadWithoutDigest, hashItems, planDevice } from '../records/plans/digest.ts';
+import { isGuessable } from '../primitives/keys/key-record.ts';
+import { type HeadWithoutDigest, hashItems, planDevice, saltDigestOf } from '../records/plans/digest.ts';
 import type { KeyList } from '../records/plans/key-list.ts';
 import type { PlanHead } from '../records/plans/model.ts';
 import { PLAN_FORMAT, type PlanItem } from '../records/plans/model.ts';
@@ -24,8 +25,10 @@ export function headOf(
   const { playbook, devices } = options;
   const { items, differences } = planned;
   const roles = Object.keys(playbook.devices).sort();
+  const salt = Buffer.from(planning.salt).toString('hex');
+  const hidesSalt = items.some(hasGuessableFingerprint);
   return {
-    format: formatFor(items, choosesMechanisms(playbook) || options.keyList !== undefined),
+    format: hidesSalt ? PLAN_FORMAT : formatFor(items, choosesMechanisms(playbook) || options.keyList !== undefined),
     playbook: playbook.name,
     title: playbook.title,
     inputs: planning.inputs,
@@ -35,7 +38,8 @@ export function headOf(
     ...stepFields(planning, run),
     exposesPlaintext: planned.exposesPlaintext,
     estimateSeconds: run.pace.seconds,
-    salt: Buffer.from(planning.salt).toString('hex'),
+    salt,
+    ...(hidesSalt && { saltDigest: saltDigestOf(salt) }),
     fingerprinted: options.fingerprint,
     itemsHash: hashItems(items),
     ...remarkFields(planning, remarks),
@@ -91,12 +95,15 @@ function originFields(options: MakePlanOptions, { items, inventory, leftOutByDef
 
 /** Returns the oldest format that can hold the plan, so that earlier releases can still run most plans. */
 function formatFor(items: readonly PlanItem[], hasChoices: boolean): HeadWithoutDigest['format'] {
-  if (items.some(needsNewestFormat)) return PLAN_FORMAT;
+  if (items.some(needsFormat4)) return 4;
   if (items.some(({ source }) => source.kind === 'key' && source.listedUsage !== undefined)) return 3;
   return hasChoices || items.some(hasNewName) ? 2 : 1;
 }
 
-function needsNewestFormat({ source }: PlanItem): boolean {
+const hasGuessableFingerprint = ({ source }: PlanItem): boolean =>
+  source.kind === 'key' && source.record.locator.fingerprint !== null && isGuessable(source.record);
+
+function needsFormat4({ source }: PlanItem): boolean {
   if (source.kind !== 'key') return false;
   const { preparedKey, recordedKey, otherHalf, missedPublicKeys, record } = source;
   const fields = [preparedKey, recordedKey, otherHalf, missedPublicKeys, record.pkcs11Name, record.isMetaObject];

@@ -11,6 +11,7 @@ import { FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fin
 import {
   ATTRIBUTE_NAMES,
   attributeFromKebab,
+  isGuessable,
   KEY_TYPES,
   type KeyAttributes,
   type KeyRecord,
@@ -86,13 +87,6 @@ const FOR_PEOPLE = `\
 # p11unwrap makes the key unextractable. If you want to export it again, add CKA_EXTRACTABLE=true to the command.
 # You can add lines that begin with "# ". keyferry refuses the file if another line changes.
 `;
-
-/**
- * True for secrets that may be passwords: generic secrets, HMAC keys and unknown types. A fingerprint or check value
- * would let anybody who has the file try out many passwords. So neither may be in a file, nor in the name of a file.
- */
-export const isGuessable = ({ class: keyClass, type }: Pick<Locator, 'class' | 'type'>): boolean =>
-  keyClass === 'secret' && type !== 'aes' && type !== 'des3';
 
 /** Throws `argument-invalid` if the fields do not fit together, or if the file would be too large for `readKeyFile`. */
 export function writeKeyFile(packed: PackedKey): string {

@@ -13,6 +13,7 @@ import { ADDRESS_FILE } from '../../primitives/keys/address-fingerprint.ts';
 import { compactRecord, onlyCopy } from '../../primitives/keys/compact-record.ts';
 import { type Fingerprint, fingerprintOf, sameFingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
+  isGuessable,
   isObjectClass,
   type KeyRecord,
   type KeyRef,
@@ -32,7 +33,7 @@ import {
 } from '../../primitives/storage/read-file.ts';
 import { fileError, writeWholeFile } from '../../primitives/storage/write-file.ts';
 import { Contents, ENDINGS, type Ending, KEY_FILE, newList, RECEIPT, sha256Of, withPauses } from './contents.ts';
-import { isGuessable, keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
+import { keyFileAsWritten, keyFileName, type PackedKey, readKeyFile, writeKeyFile } from './key-file.ts';
 import { KeyIndex, type Packed, revisionOf } from './key-index.ts';
 import { signatureOf } from './list-signature.ts';
 import { KnownFingerprints, OwnFiles, SeenAnswers } from './own-files.ts';

@@ -8,6 +8,7 @@ import { adapterOf } from '../../operations/project/registry.ts';
 import { type BoundPlaybook, bindPlaybook } from '../../operations/runs/bound-playbook.ts';
 import { keyListOf, planFor } from '../../operations/runs/ready-run.ts';
 import { finalSentences, removesAnything } from '../../plan/forecast/highlights.ts';
+import { keepSalts } from '../../plan/saved/kept-salts.ts';
 import { isMigrationPlan, readPlanFile, writePlanFile } from '../../plan/saved/plan-file.ts';
 import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -71,6 +72,7 @@ export async function runPlan(shell: Shell, file: string, options: CommonOptions
     const screen = createScreen(shell.io);
     if (options.format === 'html') return await showPlanPage(screen, plan, options.out);
     if (options.out !== undefined) {
+      keepSalts(options.home, [plan]);
       await writePlanFile(options.out, plan, { force: options.force });
     }
     await printPlan(screen, plan, options);

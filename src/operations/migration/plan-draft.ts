@@ -2,7 +2,8 @@
 
 import { canCopyObjects, canReencryptFiles } from '../../device/migration-abilities.ts';
 import { finalSentencesOfAll } from '../../plan/forecast/highlights.ts';
-import { sealedPlan, writeMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
+import { keepSalts } from '../../plan/saved/kept-salts.ts';
+import { plansOf, sealedPlan, writeMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import { listedName, rowFinder } from '../../plan/selection/listed-keys.ts';
 import { isInWave } from '../../plan/selection/read-key-list.ts';
 import { inputsOf } from '../../playbook/migration-file.ts';
@@ -138,7 +139,10 @@ export class PlanDraft {
     { out, force }: { readonly out?: string | undefined; readonly force?: boolean },
   ): Promise<{ readonly plan: MigrationPlan; readonly document: MigrationDocument }> {
     const plan = await this.#sealed(kept, asks);
-    if (out !== undefined) await writeMigrationPlan(out, plan, force === true);
+    if (out !== undefined) {
+      keepSalts(this.#work.options.home, plansOf(plan));
+      await writeMigrationPlan(out, plan, force === true);
+    }
     return { plan, document: planDocument(plan) };
   }
 

@@ -2,7 +2,8 @@
 
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
+import { restoreSalts } from '../../plan/saved/kept-salts.ts';
+import { plansOf, readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import type { Pin } from '../../plan/saved/pin.ts';
 import { pinOf } from '../../plan/saved/pinned-items.ts';
 import { isInWave, readKeyList } from '../../plan/selection/read-key-list.ts';
@@ -86,6 +87,7 @@ export class SavedPlan {
           hint: 'Leave out --wave, or make a plan for this wave.',
         },
       );
+    restoreSalts(options.home, plansOf(plan));
     return new SavedPlan(plan, path);
   }
 
@@ -188,6 +190,7 @@ export class SavedPlan {
   async stages(work: Work, needingStage: KeyNames): Promise<readonly Stage[]> {
     const again = await readMigrationPlan(this.#path);
     expectDigest(again.head, { expectDigest: this.head.digest });
+    restoreSalts(work.options.home, plansOf(again));
     this.#plan = again;
     this.#releaseRowsAndOthers();
     const stages: Stage[] = [];

@@ -8,6 +8,7 @@ import { destructionsOf, withLastingReason } from '../../records/ledger/lasting-
 import type { Listing } from '../../records/plans/key-list.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import { type RunRecord, targetOf } from '../status/run-record.ts';
+import { publicResult } from './guessable.ts';
 import { targetUri } from './target-uri.ts';
 
 /** Maps the heading of each column to the function that reads its cell. The columns are in this order. */
@@ -60,14 +61,12 @@ export const REPORT_COLUMNS: CsvColumns<ReportRow> = {
 
 export type ReportRow = ReturnType<typeof reportRow>;
 
-export const reportRow = (run: string, stored: StoredItem, plan: PlanHead) => ({
-  run,
-  plan,
-  stored,
-  record: stored.item.source.kind === 'key' ? stored.item.source.record : null,
-  listing: (stored.item.source.kind === 'key' ? stored.item.source : {}) as Listing,
-  target: targetOf(stored),
-});
+export function reportRow(run: string, result: StoredItem, plan: PlanHead) {
+  const stored = publicResult(result);
+  const source = stored.item.source.kind === 'key' ? stored.item.source : null;
+  const listing: Listing = source ?? {};
+  return { run, plan, stored, record: source?.record ?? null, listing, target: targetOf(stored) };
+}
 
 /** Lines end with CR. The caller adds the LF, because RFC 4180 requires CRLF. */
 export const csvHeading = (columns: CsvColumns<never>): string => `${Object.keys(columns).join(',')}\r`;

@@ -45,6 +45,7 @@ import {
 import { isAboutWholePlan } from '../status/signed-plans.ts';
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
+import { publicResult } from './guessable.ts';
 import { keyList, PRINTED_KEYS } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
@@ -88,7 +89,7 @@ export const KEY_COLUMNS = [
 ] as const;
 
 export function keyRow(stored: StoredItem, plan: PlanHead, word: string | null = null): KeyRow {
-  const { item, reason, error, verification } = stored;
+  const { item, reason, error, verification } = publicResult(stored);
   const record = item.source.kind === 'key' ? item.source.record : null;
   const locator = targetOf(stored)?.locator;
   const outcome = shownOutcomeOf(stored, plan, word);

@@ -9,10 +9,12 @@ import type { PlanHead } from '../../records/plans/model.ts';
 import { type RunRecord, targetOf, verificationsOf, type WorkSession } from '../status/run-record.ts';
 import { approvalJson } from './approval-json.ts';
 import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
+import { publicResult } from './guessable.ts';
 import { targetUri } from './target-uri.ts';
 
 /** Without `plan`, the item has no URI. */
-export function itemJson(stored: StoredItem, plan?: PlanHead): ReportedItem {
+export function itemJson(result: StoredItem, plan?: PlanHead): ReportedItem {
+  const stored = publicResult(result);
   const { item } = stored;
   const { source } = item;
   const uri = plan === undefined ? null : targetUri(stored, plan);

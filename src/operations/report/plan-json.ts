@@ -5,6 +5,7 @@ import { effectsOfItem } from '../../records/plans/effects.ts';
 import { listingJson } from '../../records/plans/key-list.ts';
 import type { Plan, PlanHead, PlanItem } from '../../records/plans/model.ts';
 import type { PlanDocument, PlannedItem } from './documents.ts';
+import { publicItem } from './guessable.ts';
 
 export function planJson({ head, items }: Plan): PlanDocument {
   const { total, move, skip, block, duplicate } = head.summary;
@@ -48,7 +49,7 @@ export function planJson({ head, items }: Plan): PlanDocument {
 }
 
 function itemJson(item: PlanItem, head: PlanHead): PlannedItem {
-  const { key, label, action, reason, notes, source } = item;
+  const { key, label, action, reason, notes, source } = publicItem(item);
   const effects = item.effects && effectsOfItem(item, head.effects);
   const labelHex = source.kind === 'key' && source.record.labelIsHex ? label : undefined;
   const mechanism = source.kind === 'key' ? source.mechanism : undefined;

@@ -8,6 +8,7 @@ import type { FileStates } from '../../device/built-in/file-states.ts';
 import { makePlan } from '../../plan/make-plan.ts';
 import type { Limits } from '../../plan/plan-items.ts';
 import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/saved/compare-inventory.ts';
+import { restoreSalts } from '../../plan/saved/kept-salts.ts';
 import type { Pin } from '../../plan/saved/pin.ts';
 import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
 import { requireStatements } from '../../playbook/inputs.ts';
@@ -212,6 +213,7 @@ async function withPlanFile<Result>(
 ): Promise<Result> {
   const plan = await readPlanFile(file);
   expectDigest(plan.head, options);
+  restoreSalts(options.home, [plan]);
   if (!options.dryRun) requireSameOverride(plan.head, options);
   const run = await nextRunId(options.home);
   const bind = {

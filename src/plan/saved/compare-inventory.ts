@@ -9,6 +9,7 @@ import type { FingerprintMethod } from '../../primitives/keys/fingerprint.ts';
 import {
   ATTRIBUTE_NAMES,
   attributeFromKebab,
+  isGuessable,
   isKeyRef,
   isOtherKcv,
   type KeyRecord,
@@ -239,7 +240,7 @@ export function keyDifference(planned: KeyRecord, record: KeyRecord, steps: read
   // Plans of earlier releases lack the length and the curve of some keys.
   compare('its length', planned.bits || record.bits, record.bits);
   compare('its curve', planned.curve ?? record.curve, record.curve);
-  compare('its KCV', planned.kcv, record.kcv);
+  if (!isGuessable(record)) compare('its KCV', planned.kcv, record.kcv);
   // The new version would move with its key, although nobody has seen it in the plan.
   if (planned.versions !== undefined && copiesVersions(steps))
     compare('its latest version', planned.versions.latest, record.versions?.latest);

@@ -14,6 +14,7 @@ import {
   type OtherObject,
   type SavedStage,
 } from '../../records/plans/migration-plan.ts';
+import type { Plan } from '../../records/plans/model.ts';
 import { altered, type Line, planLines, readPlan, withLinesOf, writePlanLines } from './plan-file.ts';
 
 type Body = Omit<MigrationPlan, 'head'>;
@@ -44,6 +45,8 @@ export function sealedPlan({ migration, ...facts }: Facts, body: Body): Migratio
   const rest = { ...facts, bodyHash: hash.value };
   return { head: { ...start, digest: digestOf({ ...start, ...rest }), ...rest }, ...body };
 }
+
+export const plansOf = ({ stages }: MigrationPlan): readonly Plan[] => stages.map(({ plan }) => plan);
 
 /** Rejects like `writePlanFile`. */
 export function writeMigrationPlan(path: string, plan: MigrationPlan, force: boolean): Promise<void> {

@@ -18,6 +18,7 @@ import {
   ItemsHash,
   itemLine,
   pinnedDocument,
+  publicSalt,
 } from '../../records/plans/digest.ts';
 import { withItemCauses, withWarningCauses } from '../../records/plans/earlier-causes.ts';
 import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../../records/plans/model.ts';
@@ -67,7 +68,7 @@ export async function writePlanLines(path: string, lines: Iterable<string>, repl
 export function* planLines({ head, items }: Plan): Iterable<string> {
   // These fields come first, because they help people who open the file.
   const { format, playbook, title, digest, ...rest } = head;
-  yield JSON.stringify({ format, playbook, title, digest, ...rest });
+  yield JSON.stringify({ format, playbook, title, digest, ...rest, salt: publicSalt(head) });
   const hash = new ItemsHash();
   for (const item of items) {
     const line = itemLine(item);
@@ -284,7 +285,7 @@ function parseHead(text: string, path: string): PlanHead {
       { hint: 'Use the version of keyferry that made it, or a newer one.' },
     );
   }
-  if (format !== 1 && format !== 2 && format !== 3 && format !== PLAN_FORMAT) {
+  if (format !== 1 && format !== 2 && format !== 3 && format !== 4 && format !== PLAN_FORMAT) {
     throw refuse('its first line has no format that this version knows');
   }
   for (const [name, kind] of Object.entries(FIELDS)) {

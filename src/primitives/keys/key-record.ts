@@ -413,6 +413,13 @@ export interface Versions {
 export const canReadData = (keyClass: KeyClass, uses: readonly Usage[]): boolean =>
   keyClass === 'secret' || uses.some((use) => use === 'decrypt' || use === 'unwrap' || use === 'derive');
 
+/**
+ * True for what may be a password or a PIN: generic secrets, HMAC keys, secrets of unknown types, and data objects.
+ * Whoever has a check value of theirs, or a fingerprint with its salt, can test guesses.
+ */
+export const isGuessable = ({ class: keyClass, type }: Pick<Locator, 'class' | 'type'>): boolean =>
+  keyClass === 'data' || (keyClass === 'secret' && type !== 'aes' && type !== 'des3');
+
 /** True if both check values are known, and differ. */
 export const isOtherKcv = (a: string | null, b: string | null): boolean => a !== null && b !== null && a !== b;
 

@@ -1,11 +1,11 @@
 /**
- * Remembers PINs that a device has refused, so that keyferry does not try them again and lock the token. They are
- * stored in refused-pins.json in the state directory, as HMAC-SHA-256 of serial number and PIN. The key of the HMAC is
- * in the same file and PINs are short, so anyone who reads the file can guess them. Every change is on disk before the
- * call returns.
+ * Remembers PINs that a device has refused, so that keyferry does not try them again and lock the token. A refused PIN
+ * may be the right one of another device, and PINs are short. So the file has only eight bits of a hash, which one in
+ * 256 of all PINs shares, and which costs such a PIN a `--retry-pin`. The hash has no salt, so that several records of
+ * one PIN reveal no more than one does. Every change is on disk before the call returns.
  */
 
-import { createHmac, randomBytes } from 'node:crypto';
+import { createHmac, hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import type { Secret } from '../keys/secret.ts';
@@ -14,6 +14,7 @@ import { STATE_RECORDS, statePath } from './state-records.ts';
 import { fileError, writeWholeFile } from './write-file.ts';
 
 const FORMAT = STATE_RECORDS['refused-pins'].version;
+const TAG_DIGITS = 2;
 
 /** trying: a login with this PIN was started, and its result is unknown. refused: the device refused the PIN. */
 export type PinState = 'trying' | 'refused';
@@ -31,8 +32,8 @@ export interface RememberedPin {
 
 interface PinFile {
   readonly format: typeof FORMAT;
-  /** The HMAC key in base64. */
-  readonly key: string;
+  /** Only for entries from format 1, which has HMAC-SHA-256 of serial number and PIN: that key in base64. */
+  readonly key?: string | undefined;
   readonly pins: Readonly<Record<string, RememberedPin>>;
 }
 
@@ -49,12 +50,12 @@ export class RefusedPins {
   }
 
   /** Returns undefined if this PIN was never refused, and has no attempt without an answer. */
-  recall(serial: string, pin: Secret): RememberedPin | undefined {
+  recall(serial: string, pin: Subject): RememberedPin | undefined {
     const file = this.#read();
     return file?.pins[entryName(file, serial, pin)];
   }
 
-  async remember(serial: string, pin: Secret, device: string, state: PinState): Promise<void> {
+  async remember(serial: string, pin: Subject, device: string, state: PinState): Promise<void> {
     await this.#change((file) => {
       const name = entryName(file, serial, pin);
       const entry: RememberedPin = {
@@ -68,7 +69,7 @@ export class RefusedPins {
     });
   }
 
-  async forget(serial: string, pin: Secret): Promise<void> {
+  async forget(serial: string, pin: Subject): Promise<void> {
     await this.#change((file) => {
       const { [entryName(file, serial, pin)]: _forgotten, ...pins } = file.pins;
       return { ...file, pins };
@@ -76,7 +77,7 @@ export class RefusedPins {
   }
 
   /** Writes an answer of `recall` back, for example to take back an attempt that the device has not judged. */
-  async restore(serial: string, pin: Secret, earlier: RememberedPin | undefined): Promise<void> {
+  async restore(serial: string, pin: Subject, earlier: RememberedPin | undefined): Promise<void> {
     if (earlier === undefined) return await this.forget(serial, pin);
     await this.#change((file) => ({ ...file, pins: { ...file.pins, [entryName(file, serial, pin)]: earlier } }));
   }
@@ -84,7 +85,7 @@ export class RefusedPins {
   async #change(edit: (file: PinFile) => PinFile): Promise<void> {
     const lock = { path: this.#lockPath, waitMs: LOCK_WAIT_MS, purpose: 'the memory of refused PINs' };
     await withLock(lock, async () => {
-      const file = this.#read() ?? { format: FORMAT, key: randomBytes(32).toString('base64'), pins: {} };
+      const file = this.#read() ?? { format: FORMAT, pins: {} };
       try {
         await writeWholeFile(this.#path, `${JSON.stringify(edit(file), null, 2)}\n`);
       } catch (error) {
@@ -111,16 +112,30 @@ export class RefusedPins {
   }
 }
 
-/** The zero byte separates serial number and PIN, because neither can contain one. */
-const entryName = (file: PinFile, serial: string, pin: Secret): string =>
-  createHmac('sha256', Buffer.from(file.key, 'base64')).update(`${serial}\0${pin.reveal()}`).digest('hex');
+/** The name of a key, which is no secret, takes the place of a PIN if the key asks for a PIN of its own. */
+type Subject = Secret | string;
+
+function entryName({ key, pins }: PinFile, serial: string, pin: Subject): string {
+  const text = typeof pin === 'string' ? pin : pin.reveal();
+  if (key !== undefined) {
+    const hmac = createHmac('sha256', Buffer.from(key, 'base64')).update(`${serial}\0${text}`);
+    const name = formerName(serial, hmac.digest('hex'));
+    if (name in pins) return name;
+  }
+  const digest = hash('sha256', `keyferry refused PIN ${text}`);
+  return `${serial}/${typeof pin === 'string' ? digest : digest.slice(0, TAG_DIGITS)}`;
+}
+
+const formerName = (serial: string, hmac: string): string => `${serial}/hmac-${hmac.slice(0, TAG_DIGITS)}`;
 
 function parse(text: string): PinFile | undefined {
   try {
-    const file = JSON.parse(text) as Partial<PinFile> | null;
-    const isOurs =
-      file?.format === FORMAT && typeof file.key === 'string' && typeof file.pins === 'object' && file.pins !== null;
-    return isOurs ? (file as PinFile) : undefined;
+    const { format, key, pins } = JSON.parse(text) as Omit<PinFile, 'format'> & { format: unknown };
+    const entries = Object.entries(pins);
+    if (format === FORMAT) return { format, key, pins };
+    if (format !== 1 || typeof key !== 'string') return undefined;
+    const shortened = entries.map(([hmac, entry]) => [formerName(entry.serial, hmac), entry]);
+    return { format: FORMAT, key: entries.length > 0 ? key : undefined, pins: Object.fromEntries(shortened) };
   } catch {
     return undefined;
   }

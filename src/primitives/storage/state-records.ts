@@ -148,6 +148,14 @@ export const STATE_RECORDS = {
     ifLost: 'Request and sign the approval again.',
     isHistory: true,
   },
+  'plan-salts': {
+    path: 'plan-salts.txt',
+    holds: 'The salts that saved plans leave out, because people could guess their secrets.',
+    format: 'text',
+    shared: 'local',
+    ifCopied: VALID,
+    ifLost: 'Make such a plan again.',
+  },
   'database-address': {
     path: 'shared/address',
     holds: 'The address of the database with which every command exchanges records.',
@@ -224,9 +232,9 @@ export const STATE_RECORDS = {
   },
   'refused-pins': {
     path: 'refused-pins.json',
-    holds: 'Keyed digests of PINs that a device has refused. Whoever reads the file can guess these PINs.',
+    holds: 'Eight bits of the hash of each PIN that a device has refused.',
     format: 'JSON',
-    version: 1,
+    version: 2,
     shared: 'local',
     ifCopied: 'It counts in the copy too, but neither folder learns of later refusals in the other.',
     ifLost: 'keyferry may try a refused PIN once more, which brings the token closer to locking.',

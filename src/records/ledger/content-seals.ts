@@ -11,7 +11,7 @@ import { materialOf, refOn, saltBytes } from '../../device/proof/material.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
 import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
-import { isOtherKcv, type KeyRecord, keyKind } from '../../primitives/keys/key-record.ts';
+import { isGuessable, isOtherKcv, type KeyRecord, keyKind } from '../../primitives/keys/key-record.ts';
 import { firstNameOf } from '../../primitives/keys/renames.ts';
 
 export interface Seal {
@@ -110,10 +110,9 @@ export function contentOfKey(key: SealedKey, salt: string): Content {
   const { record, certificates, isSwitchedOff } = key;
   const { class: keyClass, id, label, uniqueId = '' } = withoutBackupMark(firstNameOf(record.locator));
   const name = [keyClass, id, label, keyKind(record), uniqueId, ...certificates.toSorted()].join('/');
-  const isGuessable = keyClass === 'secret' && record.type !== 'aes' && record.type !== 'des3';
   const tags = new Map<string, Promise<string | null>>();
   const tagOf = (value: string, kdf: Seal['kdf']): Promise<string> =>
-    isGuessable ? shortTag(value, salt + name, kdf) : longTag(value, salt + name);
+    isGuessable(record) ? shortTag(value, salt + name, kdf) : longTag(value, salt + name);
   const tagBy = (method: string, kdf: Seal['kdf']): Promise<string | null> => {
     const tag = tags.get(`${method}/${kdf}`) ?? shownBy(key, method, salt).then((value) => value && tagOf(value, kdf));
     tags.set(`${method}/${kdf}`, tag);
@@ -121,7 +120,7 @@ export function contentOfKey(key: SealedKey, salt: string): Content {
   };
   const seal = async (): Promise<Seal> => {
     const method = record.locator.fingerprint?.method ?? 'identity';
-    const kdf = isGuessable ? 'pbkdf2' : undefined;
+    const kdf = isGuessable(record) ? 'pbkdf2' : undefined;
     const tag = await tagBy(method, kdf);
     const kcv = record.kcv ?? undefined;
     return tag === null ? { method: '', tag: '', kcv } : { method, tag, kdf, kcv };

@@ -112,6 +112,11 @@ export const planDevice = (bound: BoundDevice): PlanDevice => ({
   ...(bound.settings.plugIn === undefined ? {} : { plugIn: bound.settings.plugIn.release }),
 });
 
+export const saltDigestOf = (salt: string): string => createHash('sha256').update(`salt ${salt}`).digest('hex');
+
+export const publicSalt = ({ salt, saltDigest }: Pick<PlanHead, 'salt' | 'saltDigest'>): string =>
+  saltDigest === undefined ? salt : '';
+
 export type HeadWithoutDigest = Omit<PlanHead, 'digest' | 'document'>;
 
 /**
@@ -127,7 +132,8 @@ export function digestDocument(head: HeadWithoutDigest, playbook: Json): Json {
     devices: head.devices.map((device) => ({ ...device })),
     approvers: head.approvers,
     exposesPlaintext: head.exposesPlaintext,
-    salt: head.salt,
+    salt: publicSalt(head),
+    saltDigest: head.saltDigest,
     fingerprinted: head.fingerprinted,
     summary: { ...head.summary },
     steps: {

@@ -20,9 +20,10 @@ import { trialSentences } from './trial-sentences.ts';
 /**
  * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
  * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey`, `recordedKey`, `otherHalf`,
- * `missedPublicKeys` and the names from meta objects. An earlier release would ignore these fields.
+ * `missedPublicKeys` and the names from meta objects. An earlier release would ignore these fields. Format 5 has
+ * `saltDigest`.
  */
-export const PLAN_FORMAT = 4;
+export const PLAN_FORMAT = 5;
 
 export type ItemAction = 'move' | 'skip' | 'block' | 'duplicate';
 
@@ -208,7 +209,7 @@ export interface PlanApproval {
 
 /** Everything in a plan except its items. */
 export interface PlanHead extends StoredWarnings {
-  readonly format: 1 | 2 | 3 | typeof PLAN_FORMAT;
+  readonly format: 1 | 2 | 3 | 4 | typeof PLAN_FORMAT;
   readonly playbook: string;
   readonly title: string;
   readonly digest: string;
@@ -238,6 +239,8 @@ export interface PlanHead extends StoredWarnings {
   readonly estimateSeconds: number;
   /** The salt of all fingerprints in this plan, in hex. */
   readonly salt: string;
+  /** Set if people could guess the secret of an item. The digest and the plan file then have this in place of `salt`. */
+  readonly saltDigest?: string | undefined;
   readonly fingerprinted: boolean;
   readonly itemsHash: string;
   /** Problems of the whole plan that prevent a run. */

@@ -229,7 +229,7 @@ describe('a file that is not a plan of this version is refused', () => {
   });
 
   test('a newer format', async () => {
-    await editHead((head) => Object.assign(head, { format: 5 }));
+    await editHead((head) => Object.assign(head, { format: 6 }));
     await expect(readPlanFile(path)).rejects.toMatchObject({
       code: 'plan-format',
       hint: expect.stringContaining('newer'),

@@ -12,6 +12,7 @@ import { sameFingerprint } from '../../../primitives/keys/fingerprint.ts';
 import {
   ATTRIBUTE_NAMES,
   type AttributeName,
+  isGuessable,
   type KeyRef,
   kebabName,
   labelText,
@@ -22,7 +23,7 @@ import { sealFingerprint } from '../../../primitives/keys/sealed-fingerprint.ts'
 import { traitsText } from '../../../primitives/keys/traits.ts';
 import { isWrappedKey, type WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { type ArgsOf, object } from '../../../primitives/schema/shape.ts';
-import { isGuessable, type PackedKey } from '../key-file.ts';
+import type { PackedKey } from '../key-file.ts';
 import type { Packed } from '../key-index.ts';
 import { isPackingMechanism } from '../p11wrap-form.ts';
 import type { Parcel } from '../parcel.ts';

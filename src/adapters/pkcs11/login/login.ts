@@ -10,7 +10,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ErrorCode } from '../../../primitives/errors/codes.ts';
 import { type ErrorDetails, KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { Secret } from '../../../primitives/keys/secret.ts';
+import type { Secret } from '../../../primitives/keys/secret.ts';
 import { withLock } from '../../../primitives/storage/lock.ts';
 import { RefusedPins, type RememberedPin } from '../../../primitives/storage/refused-pins.ts';
 import { statePath } from '../../../primitives/storage/state-records.ts';
@@ -102,18 +102,17 @@ export function createLoginGuard(options: LoginGuardOptions): LoginGuard {
   };
   return {
     refusedKeys({ serial }) {
-      // The name of a key takes the place of a PIN. One more entry says that the token has any such key.
-      const [account, anyKey] = [`${serial} keys`, new Secret('any')];
+      // One more entry says that the token has any such key.
+      const [account, anyKey] = [`${serial} keys`, 'any'];
       return {
         isEmpty: () => refusedPins.recall(account, anyKey) === undefined,
         async has(name) {
-          if (refusedPins.recall(account, new Secret(name)) === undefined) return false;
-          if (options.retryPin) await refusedPins.forget(account, new Secret(name));
+          if (refusedPins.recall(account, name) === undefined) return false;
+          if (options.retryPin) await refusedPins.forget(account, name);
           return !options.retryPin;
         },
         async add(name) {
-          for (const entry of [anyKey, new Secret(name)])
-            await refusedPins.remember(account, entry, options.device, 'refused');
+          for (const entry of [anyKey, name]) await refusedPins.remember(account, entry, options.device, 'refused');
         },
       };
     },

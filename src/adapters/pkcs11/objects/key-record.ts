@@ -1,7 +1,7 @@
 /** Describes a key for people, plans and playbooks, and says whether it is exportable. */
 
 import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
-import { type KeyClass, type KeyRecord, labelText } from '../../../primitives/keys/key-record.ts';
+import { isGuessable, type KeyClass, type KeyRecord, labelText } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA, ckrName } from '../module/constants.ts';
 import { privateKeyPolicy } from '../probes/private-key-probe.ts';
@@ -89,7 +89,8 @@ export async function recordOf(
     bits: facts.bits,
     algorithm: facts.algorithm,
     curve: facts.curve,
-    kcv,
+    // The check value of a generic secret is the beginning of its unsalted SHA-1.
+    kcv: isGuessable(facts) ? null : kcv,
     attributes: facts.attributes,
     ...(facts.restrictions === undefined ? {} : { restrictions: facts.restrictions }),
     ...(facts.traits === undefined ? {} : { traits: facts.traits }),

@@ -1,3 +1,4 @@
+import { createHmac } from 'node:crypto';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
@@ -6,6 +7,7 @@ import { CKF, CKR } from '../../../../../src/adapters/pkcs11/module/constants.ts
 import { type Cryptoki, CryptokiError, type TokenInfo } from '../../../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { KeyferryError } from '../../../../../src/primitives/errors/keyferry-error.ts';
 import { Secret } from '../../../../../src/primitives/keys/secret.ts';
+import { RefusedPins } from '../../../../../src/primitives/storage/refused-pins.ts';
 import { temporaryFolder } from '../../../../support/runner/temporary-folder.ts';
 
 const RIGHT = new Secret('right-pin-7731');
@@ -145,6 +147,25 @@ describe('a refused PIN', () => {
     expect(token.tried).toHaveLength(1);
   });
 
+  test('leaves a record that many other PINs leave too', async () => {
+    await login(WRONG);
+    const pins = new RefusedPins(home);
+    const guesses = Array.from({ length: 4000 }, (_, at) => new Secret(String(at).padStart(6, '0')));
+    const fitting = guesses.filter((guess) => pins.recall(token.serial, guess) !== undefined);
+    expect(fitting.length).toBeGreaterThan(8);
+    expect(fitting.length).toBeLessThan(32);
+  });
+
+  test('stays refused if the first format has recorded it, whose whole digest the next login erases', async () => {
+    const key = Buffer.alloc(32, 7);
+    const digest = createHmac('sha256', key).update(`${token.serial}\0${WRONG.reveal()}`).digest('hex');
+    const pins = { [digest]: { state: 'refused', device: 'cluster', serial: token.serial, at: '2027-01-01' } };
+    writeFileSync(join(home, 'refused-pins.json'), JSON.stringify({ format: 1, key: key.toString('base64'), pins }));
+    expect(await login(RIGHT)).toBe('in');
+    expect(memory()).not.toContain(digest.slice(0, 8));
+    expect(await login(WRONG)).toBe('login-remembered');
+  });
+
   test('cannot be read from the memory file, which only its owner can open', async () => {
     await login(WRONG);
     expect(memory()).not.toContain(WRONG.reveal());
@@ -246,7 +267,7 @@ describe('a token that is close to its PIN limit', () => {
 });
 
 describe('no PIN is tried if the memory file', () => {
-  test.each(['{', '[]', '{"format":2,"key":"","pins":{}}', ''])('is damaged: %s', async (text) => {
+  test.each(['{', '[]', '{"format":3,"pins":{}}', ''])('is damaged: %s', async (text) => {
     await login(RIGHT);
     writeFileSync(join(home, 'refused-pins.json'), text);
     expect(await loginCode(home)).toBe('file-unreadable');
