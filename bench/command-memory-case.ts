@@ -54,7 +54,7 @@ const COMMANDS = {
   'backup-memory': [...BACKUP, `run hsm-restore --yes ${TO}`],
   'command-memory': [
     'keys classic',
-    'plan classic-to-cloudhsm --out first.plan --html plan.html',
+    'plan classic-to-cloudhsm -i prefix=payments- --out first.plan --html plan.html',
     'run first.plan --dry-run',
     'migrate --out friday.plan',
     'plan show friday.plan --html friday.html',

@@ -61,7 +61,9 @@ async function onMachines<T>(
     const workers = Array.from({ length: machines - 1 }, (_, index) =>
       keyferry('worker', '--home', `worker-${index}`, ...journal),
     );
-    const isDone = ended(keyferry('run', 'playbook.yaml', '--yes', '--home', 'owner', ...journal));
+    const isDone = ended(
+      keyferry('run', 'playbook.yaml', '-i', 'prefix=payments-', '--yes', '--home', 'owner', ...journal),
+    );
     return await measure({ database, workers, isDone });
   } finally {
     for (const child of started) child.kill('SIGKILL');

@@ -25,7 +25,12 @@ const COMMANDS: readonly Command[] = [
   { line: 'verify', name: 'network-verify', goal: 0.8 },
   { line: 'check', name: 'network-check', goal: 0.8 },
   { line: 'migrate --yes', name: 'network-migrate', goal: 0.8 },
-  { line: 'run retire-keys-1-stop-encrypting --yes', name: 'network-retire', goal: 0.7, isUndone: true },
+  {
+    line: 'run retire-keys-1-stop-encrypting -i prefix=payments- --yes',
+    name: 'network-retire',
+    goal: 0.7,
+    isUndone: true,
+  },
   { line: 'rollback RUN --yes', name: 'network-rollback', goal: 0.8 },
 ];
 

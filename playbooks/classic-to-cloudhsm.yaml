@@ -3,8 +3,8 @@
 # Moves symmetric keys from a CloudHSM Classic partition to a CloudHSM cluster. The cluster generates an RSA key pair. The partition
 # wraps each key under the public key, and only the cluster can unwrap it. No key is ever in plaintext outside an HSM.
 #
-#   keyferry plan playbooks/classic-to-cloudhsm.yaml -d playbooks/devices.simulated.yaml
-#   keyferry run  playbooks/classic-to-cloudhsm.yaml -d playbooks/devices.simulated.yaml
+#   keyferry plan playbooks/classic-to-cloudhsm.yaml -d playbooks/devices.simulated.yaml -i prefix=payments-
+#   keyferry run  playbooks/classic-to-cloudhsm.yaml -d playbooks/devices.simulated.yaml -i prefix=payments-
 keyferry: 1
 playbook: classic-to-cloudhsm
 title: Move exportable symmetric keys from CloudHSM Classic to CloudHSM under RSA-OAEP
@@ -15,7 +15,7 @@ devices:
   cluster: cloudhsm
 
 inputs:
-  prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
+  prefix: { type: string, description: moves the keys whose label begins with this text }
   wrapping_bits: { type: integer, enum: [2048, 3072, 4096], default: 2048, description: size of the RSA wrapping key }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }

@@ -3,8 +3,8 @@
 # Moves AES-256 keys from a CloudHSM Classic partition into AWS KMS. KMS creates a wrapping key for each key, the partition wraps the
 # key under it, and only KMS can unwrap it. No key is ever in plaintext on this computer.
 #
-#   keyferry plan playbooks/classic-to-kms.yaml -d playbooks/devices.kms.yaml
-#   keyferry run  playbooks/classic-to-kms.yaml -d playbooks/devices.kms.yaml
+#   keyferry plan playbooks/classic-to-kms.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
+#   keyferry run  playbooks/classic-to-kms.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
 #
 # This moves keys, not data. KMS cannot decrypt data that the HSM has encrypted, and the HSM cannot decrypt data of KMS, although both
 # have the same key. Re-encrypt your data.
@@ -16,7 +16,7 @@ devices:
   account: kms
 
 inputs:
-  prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
+  prefix: { type: string, description: moves the keys whose label begins with this text }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   compare_material: { type: boolean, default: false, description: "allows a KMS key in the column kms-key that has material already; KMS refuses the import if that is other material" }

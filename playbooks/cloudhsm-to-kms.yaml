@@ -3,8 +3,8 @@
 # Moves keys from a CloudHSM cluster into AWS KMS. AES-256 and HMAC keys are wrapped with RSA-OAEP, private keys with the RSA-AES key
 # wrap (docs/8-reference/pkcs11.md). No key is ever in plaintext on this computer.
 #
-#   keyferry plan playbooks/cloudhsm-to-kms.yaml -d playbooks/devices.kms.yaml
-#   keyferry run  playbooks/cloudhsm-to-kms.yaml -d playbooks/devices.kms.yaml
+#   keyferry plan playbooks/cloudhsm-to-kms.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
+#   keyferry run  playbooks/cloudhsm-to-kms.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
 #
 # This moves keys, not data: see classic-to-kms.yaml.
 keyferry: 1
@@ -15,7 +15,7 @@ devices:
   account: kms
 
 inputs:
-  prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
+  prefix: { type: string, description: moves the keys whose label begins with this text }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   compare_material: { type: boolean, default: false, description: "allows a KMS key in the column kms-key that has material already; KMS refuses the import if that is other material" }

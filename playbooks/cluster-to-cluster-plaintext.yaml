@@ -10,8 +10,8 @@
 # other keys. It is only in the memory of this process, never on disk. It can only wrap and unwrap, and it is deleted at the end.
 # `keyferry run` refuses this playbook without --allow-plaintext.
 #
-#   keyferry plan playbooks/cluster-to-cluster-plaintext.yaml -d devices.yaml
-#   keyferry run  playbooks/cluster-to-cluster-plaintext.yaml -d devices.yaml --allow-plaintext
+#   keyferry plan playbooks/cluster-to-cluster-plaintext.yaml -d devices.yaml -i prefix=payments-
+#   keyferry run  playbooks/cluster-to-cluster-plaintext.yaml -d devices.yaml -i prefix=payments- --allow-plaintext
 keyferry: 1
 playbook: cluster-to-cluster-plaintext
 title: Move symmetric keys between CloudHSM clusters under a transit key that CROSSES IN PLAINTEXT
@@ -21,7 +21,7 @@ devices:
   new: cloudhsm
 
 inputs:
-  prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
+  prefix: { type: string, description: moves the keys whose label begins with this text }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }

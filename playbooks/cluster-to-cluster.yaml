@@ -4,8 +4,8 @@
 # with RSA-OAEP. All other keys move under the transit key (AES key wrap with padding, RFC 5649), which is much faster than RSA. No
 # key is ever in plaintext outside an HSM.
 #
-#   keyferry plan playbooks/cluster-to-cluster.yaml -d devices.yaml
-#   keyferry run  playbooks/cluster-to-cluster.yaml -d devices.yaml
+#   keyferry plan playbooks/cluster-to-cluster.yaml -d devices.yaml -i prefix=payments-
+#   keyferry run  playbooks/cluster-to-cluster.yaml -d devices.yaml -i prefix=payments-
 keyferry: 1
 playbook: cluster-to-cluster
 title: Move exportable symmetric keys between CloudHSM clusters under a transit key
@@ -15,7 +15,7 @@ devices:
   new: cloudhsm
 
 inputs:
-  prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
+  prefix: { type: string, description: moves the keys whose label begins with this text }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }

@@ -4,8 +4,8 @@
 # KMS key is found by its alias. It keeps its id and its policy, and can decrypt all its data. If the HSM has another key than before,
 # KMS refuses it and nothing changes.
 #
-#   keyferry plan playbooks/kms-reimport.yaml -d playbooks/devices.kms.yaml
-#   keyferry run  playbooks/kms-reimport.yaml -d playbooks/devices.kms.yaml
+#   keyferry plan playbooks/kms-reimport.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
+#   keyferry run  playbooks/kms-reimport.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
 #
 # For another HSM, such as the escrow device of a migration, add --device cluster=NAME. For a Luna partition, also write
 # rsa-oaep-sha1 instead of rsa-oaep-sha256. A YubiHSM cannot wrap AES keys for KMS: they pass through this computer IN PLAINTEXT,
@@ -18,7 +18,7 @@ devices:
   account: kms
 
 inputs:
-  prefix: { type: string, default: payments-, description: renews the keys whose label begins with this text }
+  prefix: { type: string, description: renews the keys whose label begins with this text }
   generation: { type: string, default: "", description: "for KMS keys that kms-rotate has rotated: the name of the generation to import; empty: the first material" }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
   wrapping_key: { type: string, enum: [RSA_2048, RSA_3072, RSA_4096], default: RSA_2048, description: the size of the wrapping keys of KMS }

@@ -3,8 +3,8 @@
 # Replicates multi-Region KMS keys with imported material into another Region. AWS KMS does not copy imported material, so the HSM wraps the
 # same key again for each replica. Data that was encrypted in one Region can then be decrypted in the other.
 #
-#   keyferry plan playbooks/kms-replicate.yaml -d playbooks/devices.kms.yaml
-#   keyferry run  playbooks/kms-replicate.yaml -d playbooks/devices.kms.yaml
+#   keyferry plan playbooks/kms-replicate.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
+#   keyferry run  playbooks/kms-replicate.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
 #
 # Each run fills one Region. For another one, add a device with that Region and choose it: --device replica=NAME. Only keys that
 # were created with -i multi_region=yes have replicas.
@@ -17,7 +17,7 @@ devices:
   replica: kms # the Region that gets the replicas
 
 inputs:
-  prefix: { type: string, default: payments-, description: replicates the keys whose label begins with this text }
+  prefix: { type: string, description: replicates the keys whose label begins with this text }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key, in both Regions, is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   administrators: { type: string, default: "", description: "ARNs that may administer the replicas, separated by commas; empty: the IAM policies of the account decide" }

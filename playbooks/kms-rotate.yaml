@@ -3,8 +3,8 @@
 # Rotates KMS keys to new material. The HSM generates the material, wraps it for KMS, and keeps it. Each KMS key keeps its id and its
 # aliases, encrypts with the new material, and still decrypts all old data. Multi-Region keys are rotated together with all their replicas.
 #
-#   keyferry plan playbooks/kms-rotate.yaml -d playbooks/devices.kms.yaml -i generation=2027
-#   keyferry run  playbooks/kms-rotate.yaml -d playbooks/devices.kms.yaml -i generation=2027
+#   keyferry plan playbooks/kms-rotate.yaml -d playbooks/devices.kms.yaml -i prefix=payments- -i generation=2027
+#   keyferry run  playbooks/kms-rotate.yaml -d playbooks/devices.kms.yaml -i prefix=payments- -i generation=2027
 #
 # KEEP ALL GENERATIONS ON THE HSM. If KMS loses one of them, the KMS key cannot be used before the same material is imported again:
 # kms-reimport.yaml. For a Luna partition, add --device cluster=classic -i mechanism=rsa-oaep-sha1.
@@ -17,7 +17,7 @@ devices:
 
 inputs:
   generation: { type: string, minimum: 1, description: "a new name for this generation, such as 2027. The HSM keeps the new material of payments-1 as 2027-payments-1" }
-  prefix: { type: string, default: payments-, description: rotates the KMS keys whose label begins with this text }
+  prefix: { type: string, description: rotates the KMS keys whose label begins with this text }
   expires: { type: string, default: never, description: "when KMS deletes the new material: 90d, 12h, a date with time zone, or never" }
   mechanism: { type: string, enum: [rsa-oaep-sha256, rsa-oaep-sha1], default: rsa-oaep-sha256, description: how the HSM wraps the material }
   wrapping_key: { type: string, enum: [RSA_2048, RSA_3072, RSA_4096], default: RSA_2048, description: the size of the wrapping keys of KMS }

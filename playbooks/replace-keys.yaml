@@ -3,8 +3,8 @@
 # Generates successors for non-exportable secret keys. A successor is a NEW key on the other HSM, with the same label, id
 # and usage. It cannot decrypt what the old key has encrypted, so keep the old key until its data is re-encrypted.
 #
-#   keyferry plan   playbooks/replace-keys.yaml -d playbooks/devices.pkcs11.yaml
-#   keyferry run    playbooks/replace-keys.yaml -d playbooks/devices.pkcs11.yaml
+#   keyferry plan   playbooks/replace-keys.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
+#   keyferry run    playbooks/replace-keys.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
 #   keyferry report --format mapping      # lists each old key with its successor
 keyferry: 1
 playbook: replace-keys
@@ -15,7 +15,7 @@ devices:
   target: key-generator
 
 inputs:
-  prefix: { type: string, default: payments-, description: replaces the keys whose label begins with this text }
+  prefix: { type: string, description: replaces the keys whose label begins with this text }
   type:
     type: string
     enum: [same, aes-128, aes-192, aes-256]

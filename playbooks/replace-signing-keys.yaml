@@ -4,7 +4,7 @@
 # A successor is a NEW key pair on the other HSM, with the same label and usage. It keeps the id, unless that is a hash of the old
 # public key. Its private key signs the CSR inside the HSM.
 #
-#   keyferry run playbooks/replace-signing-keys.yaml -d playbooks/devices.pkcs11.yaml -i folder=requests
+#   keyferry run playbooks/replace-signing-keys.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments- -i folder=requests
 #
 # Send the CSRs to your certificate authority. When the certificates come back, store them with store-certificates.yaml.
 keyferry: 1
@@ -16,7 +16,7 @@ devices:
   target: key-generator
 
 inputs:
-  prefix: { type: string, default: payments-, description: replaces the private keys whose label begins with this text }
+  prefix: { type: string, description: replaces the private keys whose label begins with this text }
   folder: { type: path, description: an existing folder for the public keys and the certificate signing requests (CSRs) }
   rsa_bits: { type: integer, enum: [2048, 3072, 4096], default: 2048, description: the fewest bits of a new RSA key }
   curve: { type: string, enum: [P-256, P-384, P-521], default: P-256, description: the weakest curve of a new EC key }

@@ -3,8 +3,8 @@
 # The first of three steps that retire old keys, after their applications have changed over. The old keys can no longer encrypt, wrap or
 # sign, but they still decrypt. If an application complains, switch everything on again exactly as it was: keyferry rollback
 #
-#   keyferry plan playbooks/retire-keys-1-stop-encrypting.yaml -d playbooks/devices.pkcs11.yaml
-#   keyferry run  playbooks/retire-keys-1-stop-encrypting.yaml -d playbooks/devices.pkcs11.yaml
+#   keyferry plan playbooks/retire-keys-1-stop-encrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
+#   keyferry run  playbooks/retire-keys-1-stop-encrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
 #
 # Some weeks later: retire-keys-2-stop-decrypting.yaml
 keyferry: 1
@@ -16,7 +16,7 @@ devices:
   target: key-holder # the device that the applications use now
 
 inputs:
-  prefix: { type: string, default: payments-, description: retires the keys whose label begins with this text }
+  prefix: { type: string, description: retires the keys whose label begins with this text }
   elsewhere: { type: string, default: "", description: "what else is encrypted under these keys, and why nobody needs it any more; keyferry overview asks for this" }
   trust: { type: string, default: "", description: "for replaced signing keys: why nobody needs their signatures any more, and who says so" }
   hmac_hash:

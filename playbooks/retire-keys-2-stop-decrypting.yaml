@@ -3,8 +3,8 @@
 # The second of three steps that retire old keys. The old keys can no longer decrypt, unwrap or derive, so nobody can use them any more. If
 # some data still needs them, switch everything on again exactly as it was: keyferry rollback
 #
-#   keyferry plan playbooks/retire-keys-2-stop-decrypting.yaml -d playbooks/devices.pkcs11.yaml
-#   keyferry run  playbooks/retire-keys-2-stop-decrypting.yaml -d playbooks/devices.pkcs11.yaml
+#   keyferry plan playbooks/retire-keys-2-stop-decrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
+#   keyferry run  playbooks/retire-keys-2-stop-decrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
 #
 # For keys that were replaced and not moved, say what else is encrypted under them: -i elsewhere="nothing, see ticket 4711"
 #
@@ -18,7 +18,7 @@ devices:
   target: key-holder # the device that the applications use now
 
 inputs:
-  prefix: { type: string, default: payments-, description: retires the keys whose label begins with this text }
+  prefix: { type: string, description: retires the keys whose label begins with this text }
   elsewhere: { type: string, default: "", description: "what else is encrypted under these keys, and why nobody needs it any more; keyferry overview asks for this" }
   trust: { type: string, default: "", description: "for replaced signing keys: why nobody needs their signatures any more, and who says so" }
   unused: { type: string, default: "", description: "for keys that cannot be switched off: who says that no application uses them; keyferry retire asks for this" }

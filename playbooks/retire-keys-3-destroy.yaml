@@ -3,8 +3,8 @@
 # The last of three steps that retire old keys. DESTROYS THE KEYS. NOBODY CAN BRING THEM BACK, and whatever is still encrypted under them is
 # lost. Only keys that have been unused for the waiting time are destroyed, and only after two people have signed the statement below.
 #
-#   keyferry plan playbooks/retire-keys-3-destroy.yaml -d devices.yaml -i elsewhere="nothing, see ticket 4711"
-#   keyferry run  playbooks/retire-keys-3-destroy.yaml -d devices.yaml -i elsewhere="nothing, see ticket 4711"
+#   keyferry plan playbooks/retire-keys-3-destroy.yaml -d devices.yaml -i prefix=payments- -i elsewhere="nothing, see ticket 4711"
+#   keyferry run  playbooks/retire-keys-3-destroy.yaml -d devices.yaml -i prefix=payments- -i elsewhere="nothing, see ticket 4711"
 #
 # Use the state directory in which step 2 ran. On another computer, run step 2 again: it finds the keys unused, and the waiting time starts
 # anew.
@@ -17,7 +17,7 @@ devices:
   target: key-holder # the device that the applications use now
 
 inputs:
-  prefix: { type: string, default: payments-, description: destroys the keys whose label begins with this text }
+  prefix: { type: string, description: destroys the keys whose label begins with this text }
   after_days: { type: integer, minimum: 1, default: 30, description: "the waiting time since step 2, in days" }
   elsewhere:
     type: string

@@ -4,7 +4,7 @@
 # Cloud. The YubiHSM wraps each key under the service's public key, so AES keys leave without being in plaintext on this computer. AWS KMS does not
 # accept AES keys in this form.
 #
-#   keyferry run playbooks/yubihsm-to-cloud-package.yaml -i service=google -i wrapping_key=job.pem -i folder=packages \
+#   keyferry run playbooks/yubihsm-to-cloud-package.yaml -i prefix=payments- -i service=google -i wrapping_key=job.pem -i folder=packages \
 #     -i destination=projects/P/locations/L/keyRings/R/importJobs/J
 #   sh packages/payments-1.upload.sh
 keyferry: 1
@@ -18,7 +18,7 @@ inputs:
   wrapping_key: { type: path, description: "the service's public wrapping key, a PEM file" }
   destination: { type: string, description: "the destination of the keys: id of the Azure key exchange key, Google import job, path of the transit engine, or Oracle COMPARTMENT@ENDPOINT" }
   folder: { type: path, description: "an empty folder for the packages" }
-  prefix: { type: string, default: payments-, description: selects the keys whose label begins with this text }
+  prefix: { type: string, description: selects the keys whose label begins with this text }
   hash: { type: string, enum: [sha1, sha256], default: sha256, description: "the hash of RSA-OAEP. Azure accepts only sha1, and Oracle only sha256" }
   with_id: { type: boolean, default: false, description: "adds the id of each key to the name of its file, for keys with the same label" }
   signature: { type: string, enum: [pss, pkcs1], default: pss, description: "the padding of signatures with RSA keys in Google Cloud, which nobody can change after the import. Other services do not fix it" }

@@ -9,8 +9,8 @@
 # the device wraps the key for keyferry, and keyferry unwraps it, compares it with the device, wraps it for KMS and wipes it. The key
 # is never on disk. `keyferry run` refuses this playbook without --allow-plaintext.
 #
-#   keyferry plan playbooks/yubihsm-to-kms-symmetric.yaml -d playbooks/devices.yubihsm.yaml
-#   keyferry run  playbooks/yubihsm-to-kms-symmetric.yaml -d playbooks/devices.yubihsm.yaml --allow-plaintext
+#   keyferry plan playbooks/yubihsm-to-kms-symmetric.yaml -d playbooks/devices.yubihsm.yaml -i prefix=payments-
+#   keyferry run  playbooks/yubihsm-to-kms-symmetric.yaml -d playbooks/devices.yubihsm.yaml -i prefix=payments- --allow-plaintext
 #
 # This moves keys, not data: KMS cannot decrypt data that the YubiHSM has encrypted. If you re-encrypt your data anyway, use a new
 # KMS key instead.
@@ -22,7 +22,7 @@ devices:
   account: kms
 
 inputs:
-  prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
+  prefix: { type: string, description: moves the keys whose label begins with this text }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   compare_material: { type: boolean, default: false, description: "allows a KMS key in the column kms-key that has material already; KMS refuses the import if that is other material" }

@@ -3,8 +3,8 @@
 # Moves RSA and EC private keys from a YubiHSM 2 (firmware 2.4 or later) into AWS KMS. The YubiHSM wraps each key under a public key
 # of KMS, and only KMS can unwrap it. No key is ever in plaintext on this computer.
 #
-#   keyferry plan playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml
-#   keyferry run  playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml
+#   keyferry plan playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml -i prefix=payments-
+#   keyferry run  playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml -i prefix=payments-
 #
 # AES keys need yubihsm-to-kms-symmetric.yaml. docs/2-move/yubihsm.md lists which key can move where.
 keyferry: 1
@@ -15,7 +15,7 @@ devices:
   account: kms
 
 inputs:
-  prefix: { type: string, default: payments-, description: moves the keys whose label begins with this text }
+  prefix: { type: string, description: moves the keys whose label begins with this text }
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   usage:

@@ -79,12 +79,11 @@ function remarkFields({ counter: { grounds } }: Planning, remarks: Remarks) {
 }
 
 /** These fields say how the items were chosen, and by whom. */
-function originFields(options: MakePlanOptions, { items, inventory, leftOutByDefault = 0 }: PlannedItems) {
+function originFields(options: MakePlanOptions, { items, inventory }: PlannedItems) {
   const { playbook, keyList, migration, override } = options;
   const onlyHere = movesWith('only-here', items);
   return {
     ...(inventory === undefined ? {} : { inventory }),
-    ...(leftOutByDefault === 0 || options.isPrefixGiven ? {} : { leftOutByDefault }),
     ...(keyList === undefined ? {} : { keyList: listInWords(keyList) }),
     ...(migration === undefined ? {} : { migration }),
     ...(override === undefined ? {} : { override }),

@@ -8,6 +8,7 @@ import { followRenamedKeys } from '../gate/renamed-keys.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
 import { onlyCopy } from '../primitives/keys/compact-record.ts';
+import { otherHalves } from '../primitives/keys/halves.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../primitives/keys/key-record.ts';
 import { metaTargetOf } from '../primitives/keys/meta-object.ts';
 import { whyUnrecognised } from '../records/ledger/rename-notes.ts';
@@ -20,8 +21,7 @@ import { EffectCounter } from './forecast/count-effects.ts';
 import { DifferenceCounter, lostUseNote } from './forecast/differences.ts';
 import { missedHalves, publicKeyNotes, withPublicKeys } from './retirement/public-halves.ts';
 import type { Pin } from './saved/pin.ts';
-import { otherHalves } from './selection/halves.ts';
-import { lacksNamedKey, leftOutByDefault, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
+import { lacksNamedKey, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
 import { isNamesake, itemFiles, type OverFiles, type OverKeys, readSourceKeys } from './selection/sources.ts';
 import { reasonsToSkip, type Skip } from './selection/stage-files.ts';
@@ -182,7 +182,6 @@ interface Candidates {
   /** The mistakes in the list of keys. */
   readonly blocks?: readonly string[];
   readonly inventory?: PlanHead['inventory'];
-  readonly leftOutByDefault?: number;
   /** All keys of the source device, also those that the playbook does not select. */
   readonly present?: readonly KeyRecord[];
 }
@@ -277,7 +276,6 @@ async function keyCandidates(
       serial === undefined
         ? undefined
         : { serial, keys: names.length, ...(lacksNamedKey({ keys, over, inputs }) && { lacksNamedKey: true }) },
-    leftOutByDefault: listed === undefined ? leftOutByDefault({ device, keys, over, playbook, inputs }) : 0,
     present,
     candidates: withoutIdsOfCopies(withDistinctNames(named, context), context, present),
     warnings,

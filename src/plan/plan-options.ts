@@ -27,8 +27,6 @@ export interface MakePlanOptions {
   readonly ledger?: Ledger;
   /** Narrows the playbook to these keys. */
   readonly keyList?: KeyList | undefined;
-  /** True if the operator has set the input `prefix`, even if to the value of its default. */
-  readonly isPrefixGiven?: boolean;
   readonly migration?: string | undefined;
   /** The name of a device on which the plan must not switch off or destroy any key. */
   readonly keepsKeysOn?: string | undefined;

@@ -20,7 +20,7 @@ import { expandPath } from './source-tree.ts';
 export type SecretsMode = 'needed' | 'if-given' | 'unused';
 
 export interface InputRequest {
-  readonly playbook: Pick<Playbook, 'inputs'>;
+  readonly playbook: Pick<Playbook, 'inputs'> & Partial<Pick<Playbook, 'over'>>;
   /** Values from the command line. */
   readonly given: Readonly<Record<string, string>>;
   /** Values from an earlier plan or run. They replace the defaults. */
@@ -73,6 +73,8 @@ export async function resolveInputs(request: InputRequest): Promise<ResolvedInpu
       );
     else inputs[name] = value;
   }
+  const needsPrefix = playbook.over?.kind === 'keys' && playbook.inputs.prefix?.type === 'string';
+  if (needsPrefix && !('prefix' in given || 'prefix' in inputs)) throw noSelection(problems);
   if (
     problems.length === 1 &&
     playbook.inputs.elsewhere?.type === 'string' &&
@@ -100,6 +102,20 @@ export async function resolveInputs(request: InputRequest): Promise<ResolvedInpu
   for (const [name, reference] of secretsMode === 'unused' ? [] : references)
     secrets[name] = await resolveSecret(reference, ports);
   return { inputs, secrets };
+}
+
+/** `problems` includes the missing prefix. A list of keys makes the prefix optional before the inputs are read. */
+function noSelection(problems: readonly string[]): KeyferryError {
+  const others = problems.length === 1 ? '' : ` The inputs have problems: ${problems.join('; ')}.`;
+  return new KeyferryError(
+    'input-invalid',
+    `No keys are selected, because the playbook got neither a list of keys nor the input prefix; nothing was done.${others}`,
+    {
+      hint:
+        'Name a list with --keys FILE, or the beginning of the labels with -i prefix=TEXT. ' +
+        'To select all keys, leave the text empty: -i prefix=',
+    },
+  );
 }
 
 /**

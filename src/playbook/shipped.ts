@@ -117,6 +117,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     '371de3671374524589739c0684b79595',
     '66b4795635d958ae1b20892caa40215e',
     'c9a4601d55b70ac21f99fc6081233be0',
+    '8555414eaff44e65427447aceb2e1c5e',
   ],
   'classic-to-kms': [
     '059b1120d1cc993623a7846509369452',
@@ -124,6 +125,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     'a6291307741216b28a2eb9ad7c66ce89',
     '9fe98cbb7662a1f0ad0d2272f7737f7a',
     'bac718633d6905aa575ad20311c554a1',
+    'e380ead0b601874bd59336f32c9b9463',
   ],
   'cloudhsm-to-kms': [
     'd8165927226f8720f61d9bb8e1f23eb4',
@@ -133,6 +135,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     '6b21df3575d554c58ce2e8a82c52098e',
     'bd143eda12c00ab01179c8f8a9ba99b2',
     '751ddba952389dadb394232fb000f57c',
+    '83283142bbcb2321cb0c6abd5217970d',
   ],
   'hsm-to-hsm': [
     '201f5d79ae3f1c49194e44e1fe71dc93',
@@ -146,5 +149,6 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     '447dd42c66bcfd5ab9fc433d06d533c1',
     '827b849c28b55d05b1b495464fc92cff',
     '9b67be48d54c9bd06f1eb3ee3229bd16',
+    '49228ec90ab8d54eddac3786619f4752',
   ],
 };

@@ -1,14 +1,21 @@
 /** A plan says which keys it has chosen, and why a real device is still needed. */
 import { expect, test } from 'vitest';
+import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
-test('only a prefix that nobody has given is called the default', async () => {
+test('a playbook without a selection names both forms, and each of them works', async () => {
   const fixture = new MigrationFixture();
-  await fixture.fill('web-', 1, { isExportable: false });
-  const plan = async (...args: readonly string[]): Promise<string> =>
-    (await fixture.keyferry('plan', 'replace-keys', ...args)).stdout;
-  expect(await plan()).toContain('The default of prefix, "payments-", is in force, and leaves out 1 key.');
-  expect(await plan('-i', 'prefix=payments-')).not.toContain('The default of prefix');
+  await fixture.fill('payments-', 1, { isExportable: false });
+  await fixture.fill('web-', 2, { isExportable: false });
+  const { code, stderr } = await runCli(['run', 'replace-keys', '--yes'], { cwd: fixture.dir, isVerbatim: true });
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/--keys FILE.*-i prefix=TEXT.*all keys.*-i prefix=/s)]);
+  expect(await fixture.labels('target')).toEqual([]);
+  fixture.write('keys.csv', 'label\nweb-0002\n');
+  const selected = async (...args: readonly string[]) =>
+    (await fixture.json<{ summary: { move: number } }>(0, 'plan', 'replace-keys', ...args)).summary.move;
+  expect(await selected('--keys', 'keys.csv')).toBe(1);
+  expect(await selected('-i', 'prefix=web-')).toBe(2);
+  expect(await selected('-i', 'prefix=')).toBe(3);
 });
 
 test('retire --items lists every key that step 3 would destroy, also during the waiting time', async () => {

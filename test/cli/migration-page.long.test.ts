@@ -80,13 +80,3 @@ test('the page of the whole migration shows each stage only when it is reached, 
   await fixture.keyferry('report', '--all', '--format', 'html', '--out', 'all.html');
   expect(readFileSync(join(fixture.dir, 'all.html'), 'utf8')).toBe(page);
 });
-
-test('a run ends with the number of keys that the default of prefix has left out', async () => {
-  const fixture = new MigrationFixture();
-  await fixture.fill('payments-', 1, { isExportable: false });
-  await fixture.fill('other-', 2, { isExportable: false });
-  await fixture.fill('exportable-', 1);
-  const replacing = ['run', 'replace-keys', '--yes'];
-  expect((await fixture.keyferry(...replacing)).stdout).toContain('prefix, "payments-", has left out 2 keys.');
-  expect((await fixture.keyferry(...replacing, '-i', 'prefix=other-')).stdout).not.toContain('has left out');
-});

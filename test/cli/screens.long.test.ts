@@ -74,17 +74,13 @@ test('a device has one total, and its survey names what the routes do not show',
   expect(labels).toEqual(['payments-0001', 'payments-0002', 'payments-0003', 'web-0001', 'web-0001', 'web-0002']);
 });
 
-test('a plan says when the default prefix is in force, and its page has columns for the list', async () => {
+test('the page of a plan has columns for the list', async () => {
   const fixture = await withKeysAndPairs();
   const shown = async (...args: readonly string[]): Promise<readonly [screen: string, page: string]> => [
     await onTerminal(fixture, 'plan', ...args, '--html', 'plan.html'),
     readFileSync(join(fixture.dir, 'plan.html'), 'utf8'),
   ];
-  for (const text of await shown('retire-keys-1-stop-encrypting'))
-    expect(text).toMatch(/The default of prefix, \S+payments-\S+, is in force, and leaves out 2 keys\./);
   fixture.write('keys.csv', 'label,new-label,wave,Owner\npayments-0001,ledger-2027,pilot,Anna Berg\n');
-  for (const text of await shown('retire-keys-1-stop-encrypting', '-i', 'prefix=web-'))
-    expect(text).not.toContain('is in force');
   const [, page] = await shown('to-hsm', '--keys', 'keys.csv', '-i', 'wrapping_bits=2048');
   expect(page).toContain('<th>Label</th><th>New name</th><th>Wave</th><th>Owner</th>');
   expect(page).toContain('<td>payments-0001</td><td>ledger-2027</td><td>pilot</td><td>Anna Berg</td>');

@@ -61,7 +61,7 @@ export class Reader {
   /** Presses Ctrl-C when the first item of a run has ended, and returns the result that the command prints. */
   async interrupt(command: string): Promise<string> {
     const signals = [{ signal: 'SIGINT', kind: 'item', nth: 1 }] as const;
-    const started = startCli(this.#argumentsOf(command), { cwd: this.dir, env: this.env, signals });
+    const started = startCli(this.#argumentsOf(command), { cwd: this.dir, env: this.env, signals, isVerbatim: true });
     const { code, stdout, stderr } = await started.result;
     expect(code, stdout + stderr).toBe(130);
     return stdout;
@@ -89,8 +89,9 @@ export class Reader {
     const [, words = '', file, ampersand] = /^(.*?)(?: > (\S+)|( &))?$/.exec(command) ?? [];
     const args = this.#argumentsOf(words);
     if (ampersand !== undefined) return await this.#serve(args);
-    if (file === undefined) return await runCli(args, { ...options, columns: COLUMNS, isOnScreen: true });
-    const result = await runCli(args, options);
+    if (file === undefined)
+      return await runCli(args, { ...options, columns: COLUMNS, isOnScreen: true, isVerbatim: true });
+    const result = await runCli(args, { ...options, isVerbatim: true });
     this.write(file, result.stdout);
     return { ...result, stdout: '' };
   }

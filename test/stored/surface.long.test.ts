@@ -27,10 +27,21 @@ function missing(all: Entries, some: Entries = {}): readonly string[] {
   });
 }
 
+/** The default `payments-` selected keys that nobody had chosen. Such a playbook requires a list or a prefix. */
+function withoutDefaultPrefix(surface: Record<Section, Entries>): Record<Section, Entries> {
+  const [playbooks, required] = [{ ...surface.playbooks }, { ...surface.required }];
+  for (const [name, entries] of Object.entries(playbooks)) {
+    playbooks[name] = entries.filter((entry) => entry !== 'input prefix default "payments-"');
+    if (playbooks[name].length < entries.length)
+      required[`playbook ${name}`] = [...(required[`playbook ${name}`] ?? []), 'prefix'];
+  }
+  return { ...surface, playbooks, required };
+}
+
 describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
   'the surface of release %s',
   (release) => {
-    const released = surfaceOf(release);
+    const released = withoutDefaultPrefix(surfaceOf(release));
 
     test.each([
       ['commands', commandOptions],

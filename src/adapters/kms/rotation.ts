@@ -91,7 +91,7 @@ async function replicaProblem({ kms, ref }: RemoteReplica): Promise<string | nul
     ({ KeyMaterialId: id = '', KeyMaterialDescription: text }) =>
       id.slice(0, 8) + (text === undefined ? '' : `, ${text}`),
   );
-  const command = 'keyferry run kms-reimport --device account=NAME -i lost=never';
+  const command = 'keyferry run kms-reimport --device account=NAME -i prefix=TEXT -i lost=never';
   return `lacks earlier material (${lost.join('; ')}). Import it again, with a device in ${kms.region}: ${command}. For a later generation, add -i generation=NAME`;
 }
 

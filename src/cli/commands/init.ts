@@ -38,12 +38,13 @@ export async function init(shell: Shell, dir: string, options: InitOptions): Pro
   // With --host, the operator is preparing real devices. So the next commands create no sample keys and stop at the
   // plan, which somebody must read before a run.
   const isTrial = logins.length === 0 && files.sample !== null;
-  const fill = [`simulator fill ${files.sample} --count 10 --prefix payments-`];
+  const prefix = isTrial ? 'payments-' : 'TEXT';
+  const fill = [`simulator fill ${files.sample} --count 10 --prefix ${prefix}`];
   // A folder that has another file with this name has no migration.
   const hasMigration = files.written.includes(MIGRATION_FILE);
   const work = hasMigration
     ? [logins.length === 0 ? 'migrate' : 'migrate --dry-run']
-    : [`plan ${files.playbook}`, ...(isTrial ? [`run ${files.playbook}`] : [])];
+    : ['plan', ...(isTrial ? ['run'] : [])].map((verb) => `${verb} ${files.playbook} -i prefix=${prefix}`);
   const commands = [...(isTrial ? fill : ['devices']), ...work].map((each) => `${commandName(shell.io)} ${each}`);
   const next = [...inDir, ...logins, ...commands].map((command) => `  ${command}\n`).join('');
   const guide = hasMigration ? GUIDE : '';

@@ -6,13 +6,7 @@
 import { serialText } from '../../device/serial-numbers.ts';
 import { planJson } from '../../operations/report/plan-json.ts';
 import { differenceSentences } from '../../plan/forecast/differences.ts';
-import {
-  declaredInputs,
-  defaultPrefixSentences,
-  finalSentences,
-  notableDifferences,
-  notableNotes,
-} from '../../plan/forecast/highlights.ts';
+import { declaredInputs, finalSentences, notableDifferences, notableNotes } from '../../plan/forecast/highlights.ts';
 import { asksForAll } from '../../plan/selection/missed-keys.ts';
 import { canaryName } from '../../playbook/canary-kinds.ts';
 import { count, duration, quantity } from '../../primitives/encoding/quantities.ts';
@@ -111,7 +105,6 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
 /** The decision that cannot be undone stands first, and then a choice of keys that nobody may have meant. */
 const firstLines = (head: PlanHead, styles: Styles): string[] => [
   ...finalSentences(head).map((sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(sentence)}`),
-  ...defaultPrefixSentences(head).map((sentence) => styles.yellow(escapeControls(sentence))),
 ];
 
 async function showLines(screen: Screen, lines: readonly string[]): Promise<void> {

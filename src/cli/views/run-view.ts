@@ -68,7 +68,6 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
     ...unusableLines(result).map((line) => styles.yellow(line)),
     ...leftoverLines(result.leftovers, plan, styles),
     ...(lacksManifest(result) ? manifestAdvice(result).map((line) => styles.red(line)) : []),
-    ...(isOver(state) ? defaultLines(plan, styles) : []),
   ];
 }
 
@@ -94,13 +93,6 @@ function manifestAdvice({ state, plan }: RunResult): string[] {
     'The new manifest lacks the present keys and IVs of the files, so the applications must stay stopped.',
     `To write it, fix the cause, and ${state === 'rolled-back' ? 'repeat the rollback' : start}.`,
   ];
-}
-
-/** Without this line, "Done" would seem to cover the whole device. */
-function defaultLines({ leftOutByDefault, inputs }: RunResult['plan'], styles: Styles): string[] {
-  if (leftOutByDefault === undefined) return [];
-  const prefix = escapeControls(JSON.stringify(inputs?.prefix));
-  return [styles.yellow(`The default of prefix, ${prefix}, has left out ${quantity(leftOutByDefault, 'key')}.`)];
 }
 
 function missedLines(

@@ -4,7 +4,7 @@
  */
 
 import { differenceSentences } from '../../plan/forecast/differences.ts';
-import { defaultPrefixSentences, finalSentences } from '../../plan/forecast/highlights.ts';
+import { finalSentences } from '../../plan/forecast/highlights.ts';
 import { count, keys, time } from '../../primitives/encoding/quantities.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { keyKind } from '../../primitives/keys/key-record.ts';
@@ -155,7 +155,6 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
   const things = { key: 'Keys', file: 'Files', object: 'Objects' }[nounOf(head)];
   const problems = [
     ...finalSentences(head).map((sentence) => `Cannot be undone: ${sentence}`),
-    ...defaultPrefixSentences(head),
     ...openData.map(asSentence),
     ...(skip === 0
       ? []

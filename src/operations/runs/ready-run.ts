@@ -110,7 +110,6 @@ export async function planFor(
       approvers: bound.approvers,
       ledger: bound.ledger,
       keyList: bound.keyList,
-      isPrefixGiven: Object.hasOwn(options.input, 'prefix'),
       migration: options.migration,
       pin,
       hold: options.hold,

@@ -83,7 +83,7 @@ export function checkOf(old: NamedDevice, devices: readonly (NamedDevice | undef
   return others.length === 0 ? null : `check ${quoted(old.name)} ${others.join(' ')}`;
 }
 
-/** Without a prefix, most playbooks would select only the keys of their example. */
+/** Many playbooks refuse to run without a prefix, and an empty one selects all keys. */
 export const playbookFor = (name: ShippedName, route: Route, more = ''): string =>
   `${name}${devicesOf(route)}${inputOf('prefix', route.prefix ?? '')}${more}`;
 

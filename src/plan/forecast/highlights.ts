@@ -1,6 +1,5 @@
 /** Picks out what people must read before they agree to a plan. It is derived from the plan, so no digest covers it. */
 
-import { quantity } from '../../primitives/encoding/quantities.ts';
 import { FIXED_HASH, isOfEveryImport, OWN_FORMAT } from '../../primitives/keys/differences.ts';
 import { KeyNotes } from '../../primitives/keys/key-notes.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
@@ -95,11 +94,3 @@ type Declarations = Readonly<Record<string, { readonly description?: unknown; re
 
 export const declaredInputs = (head: PlanHead): Declarations =>
   (pinnedDocument(head) as { readonly inputs?: Declarations } | null)?.inputs ?? {};
-
-/** Many playbooks choose the keys of the demo unless they get a prefix. Returns a sentence if that leaves keys out. */
-export function defaultPrefixSentences({ inputs, leftOutByDefault }: PlanHead): readonly string[] {
-  if (leftOutByDefault === undefined) return [];
-  return [
-    `The default of prefix, ${JSON.stringify(inputs.prefix)}, is in force, and leaves out ${quantity(leftOutByDefault, 'key')}. To choose other keys, use -i prefix=TEXT with the beginning of their labels.`,
-  ];
-}

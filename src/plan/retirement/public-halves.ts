@@ -6,6 +6,7 @@
 import type { Fact } from '../../device/action-spec.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
+import { halvesAmong } from '../../primitives/keys/halves.ts';
 import {
   DECRYPTING,
   ENCRYPTING,
@@ -16,7 +17,6 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
-import { halvesAmong } from '../selection/halves.ts';
 import type { SourceKey } from '../selection/sources.ts';
 
 /** A note names at most this many keys. */

@@ -47,21 +47,6 @@ export function lacksNamedKey({ keys, over, inputs }: Pick<KeyChoice, 'keys' | '
   return !keys.some(({ record, isUnclear }) => isUnclear || (record.label === label && record.id === id));
 }
 
-/** Counts the keys that only the default of the input `prefix` keeps out of the plan. */
-export function leftOutByDefault({ keys, over, playbook, inputs }: KeyChoice): number {
-  const { where } = over;
-  if (where === null || !inputs.prefix || inputs.prefix !== playbook.inputs.prefix?.default) return 0;
-  const scope = { inputs: { ...inputs, prefix: '' }, steps: {} };
-  return keys.filter(
-    ({ isChosen, record }) =>
-      !isChosen &&
-      record.class !== 'public' &&
-      !record.isLogin &&
-      !record.isMetaObject &&
-      isTrue(where, { ...scope, key: keyScope(record, over.from) }),
-  ).length;
-}
-
 /** For a plan with a list. `listed` are the keys that the list names, and `total` counts those of the device. */
 export function unselectedWarnings(listed: readonly SourceKey[], device: string, total: number): readonly string[] {
   const keys = listed.filter(({ record }) => record.class !== 'public');

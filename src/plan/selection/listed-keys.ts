@@ -1,6 +1,7 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 
 import type { Playbook } from '../../playbook/model.ts';
+import { halvesAmong } from '../../primitives/keys/halves.ts';
 import { formsOfKey, formsOfName, formsOfOldest, formsOfShownLabel } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 import { underFormerNames } from '../../primitives/keys/renames.ts';
@@ -22,7 +23,6 @@ import {
   statementOf,
   trustStatementOf,
 } from '../../records/plans/key-list.ts';
-import { halvesAmong } from './halves.ts';
 import { isInWave } from './read-key-list.ts';
 import { LISTED_CLASSES } from './vendor-spellings.ts';
 

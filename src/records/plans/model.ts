@@ -276,8 +276,6 @@ export interface PlanHead extends StoredWarnings {
    * releases.
    */
   readonly playbookFile?: PlaybookFile;
-  /** How many keys only the default of `prefix` leaves out. Absent if there are none. The digest does not cover it. */
-  readonly leftOutByDefault?: number;
   /** The list that has narrowed the playbook, in words. */
   readonly keyList?: string;
   /** The migration whose command has made the plan, as `NAME/STAGE`. The digest does not cover it. */

@@ -60,8 +60,7 @@ export interface RunResult extends Partial<LastingFacts> {
   /** The keys that a renewal has skipped. */
   readonly unrenewed?: { readonly count: number; readonly first: NonNullable<RunResult['missed']> };
   /** The steps and the playbook of the plan. They decide which words people see. */
-  readonly plan: Pick<PlanHead, 'each'> &
-    Partial<Pick<PlanHead, 'devices' | 'document' | 'inputs' | 'leftOutByDefault' | 'migration'>>;
+  readonly plan: Pick<PlanHead, 'each'> & Partial<Pick<PlanHead, 'devices' | 'document' | 'inputs' | 'migration'>>;
   readonly seconds: number;
   readonly leftovers: readonly Leftover[];
   /** Why the run is not done, or null if it is. */

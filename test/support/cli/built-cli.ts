@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { OWN_LOCK_FOLDER } from '../runner/lock-folder.ts';
+import { withSamplePrefix } from './sample-prefix.ts';
 
 export const MAIN = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
 export const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url));
@@ -34,6 +35,8 @@ export interface SignalAtEntry {
 }
 
 export interface CliOptions {
+  /** True if the command must run as it is written, even if it selects no keys. See sample-prefix.ts. */
+  readonly isVerbatim?: boolean;
   readonly cwd: string;
   readonly env?: Readonly<Record<string, string>>;
   /** Another program than the command line, such as one that calls the library. */
@@ -91,8 +94,9 @@ export function startCli(args: readonly string[], options: CliOptions): RunningC
     ...(options.signals === undefined ? [] : ['--import', preload.href]),
     ...(options.isElsewhere === true ? ['--import', elsewhere.href] : []),
   ];
+  const typed = options.isVerbatim ? args : withSamplePrefix(args, options.cwd);
   const launcher = [...(options.launcher ?? []), ...(options.hasTerminal ? IN_TERMINAL : [])];
-  const command = [...launcher, process.execPath, ...loaded, options.main ?? MAIN, ...args];
+  const command = [...launcher, process.execPath, ...loaded, options.main ?? MAIN, ...typed];
   const child = spawn(command[0] ?? '', command.slice(1), {
     cwd: options.cwd,
     env: { ...process.env, NO_COLOR: '1', ...options.env },

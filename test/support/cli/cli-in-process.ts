@@ -12,6 +12,7 @@ import { createStyles, wantsColour } from '../../../src/cli/terminal/styles.ts';
 import { failureJson, failureText } from '../../../src/cli/views/failure-view.ts';
 import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import type { CliOptions, CliResult } from './built-cli.ts';
+import { requireSelections, withSamplePrefix } from './sample-prefix.ts';
 
 /** The exit code of src/main.ts for an error that is a bug. */
 const BUG = 70;
@@ -79,7 +80,10 @@ function setEnvironment(env: Environment): void {
  * Runs a command as src/main.ts does. Commands may run at the same time, so name the devices file and the state
  * directory absolutely.
  */
-export async function keyferry(args: readonly string[], columns: number | null = null, open = pipes): Promise<Said> {
+export const keyferry = (args: readonly string[], columns: number | null = null): Promise<Said> =>
+  runVerbatim(withSamplePrefix(args, '.'), columns, pipes);
+
+async function runVerbatim(args: readonly string[], columns: number | null, open: typeof pipes): Promise<Said> {
   const env = { ...process.env };
   const { stdin, stdout, stderr } = open(env, columns);
   const shell = createShell(
@@ -98,6 +102,7 @@ export async function keyferry(args: readonly string[], columns: number | null =
     // The next command expects the variables that this one has hidden.
     Object.assign(process.env, env);
   }
+  requireSelections(stdout.text() + stderr.text(), '.');
   return { code, signal: null, stdout: stdout.text(), stderr: stderr.text(), json: resultIn(stdout.text()) };
 }
 
@@ -116,14 +121,19 @@ let lastCommand: Promise<unknown> = Promise.resolve();
  */
 export function runCli(
   args: readonly string[],
-  { cwd, env, columns, isOnScreen, answer = 'y' }: CliOptions & ScreenOptions,
+  { cwd, env, columns, isOnScreen, isVerbatim, answer = 'y' }: CliOptions & ScreenOptions,
 ): Promise<Said> {
   const result = lastCommand.then(async () => {
     const before = { cwd: process.cwd(), env: { ...process.env } };
     process.chdir(cwd);
     setEnvironment({ ...before.env, NO_COLOR: '1', ...env });
     try {
-      return await keyferry(args, columns, isOnScreen === true ? (...streams) => terminal(...streams, answer) : pipes);
+      const typed = isVerbatim ? args : withSamplePrefix(args, cwd);
+      return await runVerbatim(
+        typed,
+        columns ?? null,
+        isOnScreen === true ? (...streams) => terminal(...streams, answer) : pipes,
+      );
     } finally {
       process.chdir(before.cwd);
       setEnvironment(before.env);

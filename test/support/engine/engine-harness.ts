@@ -51,7 +51,10 @@ export function changed(text: string, from: string | RegExp, to: string): string
 
 export async function inputsOf(playbook: Playbook): Promise<Readonly<Record<string, Json>>> {
   const ports = { env: {}, prompt: async () => Promise.reject(new Error('nobody to ask')) };
-  return (await resolveInputs({ playbook, given: {}, ports })).inputs;
+  const { prefix } = playbook.inputs;
+  const given: Record<string, string> =
+    prefix !== undefined && prefix.default === undefined ? { prefix: 'payments-' } : {};
+  return (await resolveInputs({ playbook, given, ports })).inputs;
 }
 
 /** `inputs`: default: what the playbook says by default. */

@@ -90,8 +90,9 @@ function prefixFor(labels: readonly string[], spec: InputSpec, isMixed: boolean)
   const usual = String(spec.default ?? '');
   const [first, ...others] = labelBeginnings(labels);
   const canNarrow = isMixed && usual === '' && others.length === 0;
-  if (!canNarrow && labels.every((label) => label.startsWith(usual))) return undefined;
-  return others.length === 0 ? first?.[0] : '';
+  const isDefaultRight = spec.default !== undefined && labels.every((label) => label.startsWith(usual));
+  if (!canNarrow && isDefaultRight) return undefined;
+  return others.length === 0 ? (first?.[0] ?? '') : '';
 }
 
 /** Inputs without a default must be on the command line. The values are examples that work in any folder. */

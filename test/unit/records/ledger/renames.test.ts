@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { otherHalves } from '../../../../src/plan/selection/halves.ts';
+import { otherHalves } from '../../../../src/primitives/keys/halves.ts';
 import { type KeyRecord, type Locator, labelHex, labelText } from '../../../../src/primitives/keys/key-record.ts';
 import { type Rename, Renames } from '../../../../src/primitives/keys/renames.ts';
 import type { Choices, CurrentMigration } from '../../../../src/records/ledger/current-migration.ts';

@@ -2,8 +2,9 @@
  * Pairs the private and the public keys of a list by their material. The device gives both halves of a pair the
  * fingerprint of their public key. The id decides only for a key that has no fingerprint, and without an id, the label.
  */
-import { type Locator, pairOf } from '../../primitives/keys/key-record.ts';
-import { groupBy } from '../../primitives/lists-by-key.ts';
+
+import { groupBy } from '../lists-by-key.ts';
+import { type Locator, pairOf } from './key-record.ts';
 
 /** Returns a function that finds the keys among `halves` that belong to a key of the other class. */
 export function halvesAmong(halves: readonly Locator[]): (key: Locator) => readonly Locator[] {
