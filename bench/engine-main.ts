@@ -50,7 +50,7 @@ async function measure(request: EngineRequest): Promise<EngineReply> {
   const playbook = loadPlaybook(`${PLAYBOOKS}${routeOf(request).playbook}.yaml`, ADAPTERS);
   const { inputs } = await resolveInputs({
     playbook,
-    given: { prefix: 'payments-' },
+    given: { prefix: '' },
     ports: { env: {}, prompt: async () => Promise.reject(new Error('there is nothing to ask')) },
   });
   const home = `${request.dir}/home`;

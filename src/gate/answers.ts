@@ -23,7 +23,6 @@ export const CAUSES = {
   'no-import': 'neither the ledger nor an open key service shows an import of it',
   'no-backup': 'no mark, run or folder shows that it belongs to a backup',
   'no-token-name': 'no other key can have the name of its copy or successor',
-  'single-playbook': 'a single playbook leaves the names to keyferry check',
   'not-stated': 'no statement that it is unused is in force',
   'no-objection': 'no check of another computer objects',
   reversible: 'it only loses a use, which a rollback switches on again',

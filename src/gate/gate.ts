@@ -26,6 +26,7 @@ import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.
 import { GateContext, type GateOptions } from './context.ts';
 import { describedCopies } from './copy/describe.ts';
 import { valueIn } from './copy/description.ts';
+import { encryptingPublicKeys } from './encrypting-public-keys.ts';
 import { findSubstitute, type SubstituteSearch } from './find-substitute.ts';
 import { allLabelsOn } from './label-lists.ts';
 import { chosenName, otherOwnerOf } from './name-owner.ts';
@@ -146,6 +147,12 @@ export class Gate {
     return isThere;
   }
 
+  /** True if step 1 of a retirement has yet to switch off a public key of this private key. */
+  async hasEncryptingPublicKey(device: string, record: KeyRecord): Promise<boolean> {
+    const halves = await encryptingPublicKeys(this.#context.indexOf(device), record, this.#context.options.salt);
+    return halves.some(({ isFixed }) => !isFixed);
+  }
+
   /** True if a migration of the key's device accepts this loss. */
   hasConsent({ locator }: KeyRecord, loss: string): boolean {
     return this.ledger.consentsOf(locator.serial).some(({ allowedLosses }) => allowedLosses?.includes(loss));
@@ -153,7 +160,7 @@ export class Gate {
 }
 
 function needsOf({ kind }: ObjectAtRisk): readonly NeedName[] {
-  return NEED_NAMES.filter((name) => NEEDS[name].blocks.includes(kind) || NEEDS[name].warns.includes(kind));
+  return NEED_NAMES.filter((name) => [...NEEDS[name].blocks, ...NEEDS[name].warns].includes(kind));
 }
 
 async function askNeeds(atRisk: ObjectAtRisk): Promise<Verdict> {

@@ -26,13 +26,15 @@ import type { CopyKind, KeyKind, QuestionKind } from './questions.ts';
 
 type ObjectOf<Kind> = Kind extends KeyKind ? KeyAtRisk : Kind extends CopyKind ? CopyAtRisk : FileAtRisk;
 
+type SwitchOffKind = Extract<KeyKind, `${string}switch-off`>;
+
 interface Row<Kind extends QuestionKind> {
   /** For `check --explain`. */
   readonly title: string;
   /** The kinds of questions that the gate refuses while the need is open. */
   readonly blocks: readonly Kind[];
-  /** The kinds of questions that ask the need only so that their plan can warn. */
-  readonly warns: readonly Kind[];
+  /** The kinds of questions that ask the need only so that their plan can warn. A rollback can undo each of them. */
+  readonly warns: readonly SwitchOffKind[];
   readonly judge: (atRisk: NoInfer<ObjectOf<Kind>>) => Promise<Answer>;
 }
 
@@ -42,19 +44,18 @@ function need<Kind extends QuestionKind>(row: Row<Kind>): Row<QuestionKind> {
 }
 
 const WITH_SUBSTITUTE = ['check', 'retire', 'switch-off', 'destroy'] as const;
-const BARE = ['bare-switch-off', 'bare-destroy'] as const;
 const PLANNED = ['planned-switch-off', 'planned-destroy'] as const;
 
 export const NEEDS = {
   backups: need({
     title: 'backups',
-    blocks: ['check', 'destroy', 'bare-destroy', 'public-key'],
+    blocks: ['check', 'destroy', 'public-key'],
     warns: [],
     judge: backups,
   }),
   records: need({
     title: 'readable records',
-    blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED, 'rollback', 'file-rollback'],
+    blocks: [...WITH_SUBSTITUTE, 'bare-switch-off', ...PLANNED, 'rollback', 'file-rollback'],
     warns: [],
     judge: readableRecords,
   }),
@@ -66,14 +67,14 @@ export const NEEDS = {
   }),
   material: need({
     title: 'material for a key service',
-    blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
+    blocks: [...WITH_SUBSTITUTE, 'bare-switch-off', ...PLANNED],
     warns: [],
     judge: serviceMaterial,
   }),
   key: need({
     title: 'the key itself',
     blocks: [...WITH_SUBSTITUTE, ...PLANNED, 'rollback', 'clean-up'],
-    warns: BARE,
+    warns: ['bare-switch-off'],
     judge: keyItself,
   }),
   'kms-key': need({
@@ -91,18 +92,18 @@ export const NEEDS = {
   uses: need({
     title: 'uses, users and restrictions',
     blocks: [...WITH_SUBSTITUTE, 'rollback'],
-    warns: BARE,
+    warns: ['bare-switch-off'],
     judge: uses,
   }),
   certificates: need({
     title: 'certificates',
     blocks: WITH_SUBSTITUTE,
-    warns: BARE,
+    warns: ['bare-switch-off'],
     judge: certificates,
   }),
   files: need({
     title: 'listed files and DEKs',
-    blocks: [...WITH_SUBSTITUTE, ...BARE, 'planned-destroy', 'rollback', 'file-rollback'],
+    blocks: [...WITH_SUBSTITUTE, 'bare-switch-off', 'planned-destroy', 'rollback', 'file-rollback'],
     warns: [],
     judge: listedFiles,
   }),
@@ -120,7 +121,7 @@ export const NEEDS = {
   }),
   trust: need({
     title: 'trust in its public key',
-    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'retire', 'destroy', 'planned-destroy'],
     warns: ['switch-off', 'bare-switch-off', 'planned-switch-off'],
     judge: trust,
   }),
@@ -133,20 +134,20 @@ export const NEEDS = {
   // These two needs come late, because `retire` takes a key that is open only here through step 2.
   applications: need({
     title: 'remaining use',
-    blocks: [...WITH_SUBSTITUTE, ...BARE, ...PLANNED],
+    blocks: [...WITH_SUBSTITUTE, 'bare-switch-off', ...PLANNED],
     warns: [],
     judge: applications,
   }),
   'untried-files': need({
     title: 'unconverted files',
-    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'destroy', 'planned-destroy'],
     warns: [],
     judge: untriedFiles,
   }),
   // This need must hide no finding of this computer, because the other computers have to learn of that too.
   objections: need({
     title: 'other computers',
-    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'retire', 'destroy', 'planned-destroy'],
     warns: [],
     judge: objections,
   }),

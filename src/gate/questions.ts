@@ -16,6 +16,8 @@ export interface KeyQuestion extends Consent {
   readonly isSuccessorRequired?: boolean;
   /** True for the keys of `retire`, which switches off only what it could also destroy. */
   readonly isRetired?: boolean;
+  /** True if the step switches decryption off, and its playbook has no step that switches public keys off. */
+  readonly endsDecryption?: boolean;
   /** Set if the key keeps its uses, and the step records this statement that no application needs them. */
   readonly unused?: string | undefined;
   /** The roles of the devices on which later steps destroy a key for the same item. */
@@ -59,12 +61,12 @@ export type KeyKind =
   | 'check'
   /** `retire` switches off a use. */
   | 'retire'
-  /** A playbook that looks for a copy or successor switches off a use, or destroys a key. */
+  /** A playbook that looks for a copy or successor switches off a use. */
   | 'switch-off'
-  | 'destroy'
-  /** A playbook that looks for neither does the same. */
+  /** A playbook that looks for neither switches off a use. */
   | 'bare-switch-off'
-  | 'bare-destroy'
+  /** Any playbook destroys a key. */
+  | 'destroy'
   /** A plan asks ahead, because its run has yet to create the copy or successor. */
   | 'planned-switch-off'
   | 'planned-destroy'
@@ -79,7 +81,7 @@ export function kindOfKeyQuestion({ loss, record, isClaimed, isRetired, expected
   if (expected !== undefined) return loss === 'use' ? 'planned-switch-off' : 'planned-destroy';
   if (record.class === 'public') return 'public-key';
   if (loss === 'device') return 'check';
-  if (isRetired) return loss === 'use' ? 'retire' : 'destroy';
-  if (isClaimed) return loss === 'use' ? 'switch-off' : 'destroy';
-  return loss === 'use' ? 'bare-switch-off' : 'bare-destroy';
+  if (loss === 'key') return 'destroy';
+  if (isRetired) return 'retire';
+  return isClaimed ? 'switch-off' : 'bare-switch-off';
 }

@@ -123,6 +123,10 @@ export class WhatStays {
     return new Proof('consent', `it loses ${losses.join(', ')}, which allow_lost accepts`);
   }
 
+  withoutSuccessor(): Proof {
+    return new Proof('consent', 'it has no copy or successor, which without_successor accepts');
+  }
+
   decision({ by, reason }: Decision): Proof {
     return new Proof('decision', `it is left behind by ${by}: ${reason}`);
   }

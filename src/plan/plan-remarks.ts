@@ -9,7 +9,7 @@ import { sharedNameWarnings } from './forecast/shared-names.ts';
 import type { PlannedItems } from './plan-items.ts';
 import type { MakePlanOptions } from './plan-options.ts';
 import type { Planning } from './planning.ts';
-import { lateKeyWarnings, openDataWarnings } from './retirement/open-data.ts';
+import { openDataWarnings } from './retirement/open-data.ts';
 import { trustStatementsIn, trustWarnings, unansweredIn } from './retirement/replaced-signers.ts';
 import { switchedOffWarnings, weakBackupWarnings } from './retirement/switched-off-keys.ts';
 import type { RunOutline } from './run-outline.ts';
@@ -41,7 +41,7 @@ export const movesWith = (gate: PlanItem['gate'], items: readonly PlanItem[]): n
   items.filter((item) => item.gate === gate && item.action === 'move').length;
 
 async function notesOn(planning: Planning, { items, notes = [] }: PlannedItems, run: RunOutline): Promise<Notes> {
-  const { options, inputs, ledger } = planning;
+  const { options, ledger } = planning;
   const { playbook } = options;
   const trustStatements = trustStatementsIn(items);
   const workingKeys = await workingKeysOf(planning, items);
@@ -54,7 +54,6 @@ async function notesOn(planning: Planning, { items, notes = [] }: PlannedItems, 
     ...(await trustWarnings(items, options)),
     ...trustStatements,
     ...unanswered,
-    ...(await lateKeyWarnings({ playbook, inputs, items }, ledger)),
   ];
   return { notable, trustStatements, workingKeys, unanswered };
 }

@@ -1,5 +1,5 @@
 /** Old keys stay for needs that no list shows: data in the old format, imported material, and keys that are newer. */
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { STORES } from '../sequences/stores.ts';
@@ -83,16 +83,51 @@ test.for(['migrate --cut-over', 'run commit-data -i manifest=deks.csv'])(
   },
 );
 
-test('the plan of a destruction names the replaced keys that are newer than the statement', async () => {
+async function withLateKey(): Promise<MigrationFixture> {
   const fixture = new MigrationFixture();
   await fixture.fill('early-', 1, HELD);
   fixture.describe(`inputs: { ${STATED} }`);
   await fixture.migrate(0);
   await fixture.fill('late-', 1, HELD);
-  await fixture.migrate(0);
-  for (const step of [1, 2]) await fixture.retire(0, step);
-  const plan = async () => (await fixture.keyferry('retire', '--step', '3', '--skip-wait', '--dry-run')).stdout;
-  expect(await plan()).toContain('1 key appeared after keyferry had first read the statement "elsewhere": late-0001.');
+  await fixture.fill('movable-', 1);
+  return fixture;
+}
+
+test('a general statement covers no later key, until it is written again in other words', async () => {
+  const fixture = await withLateKey();
+  const { check, edit } = await fixture.migrate(4);
+  expect(check?.counts).toEqual({ same: 1, replaced: 1, 'open-data': 1 });
+  expect(edit?.lines.join()).toContain('elsewhere: "nothing else, says NAME"');
+  expect((await fixture.keyferry('check', '--items')).stdout).toMatch(/late-0001.*appeared after/s);
+  expect((await fixture.keyferry('overview')).stdout).toMatch(/other\s+words/);
+  await fixture.keyferry('retire', '--step', '1', '--yes');
+  expect(await fixture.labels('source', 'key.encrypt')).toEqual(['late-0001']);
   fixture.describe('inputs: { elsewhere: "nothing, also under the new key, says Anna" }');
-  expect(await plan()).not.toContain('appeared');
+  await fixture.migrate(0);
+});
+
+test('the row of a later key speaks for it, even in the words of the general statement', async () => {
+  const fixture = await withLateKey();
+  fixture.write('keys.csv', 'label,elsewhere\nearly-0001,\nmovable-0001,\nlate-0001,"nothing, says Anna"\n');
+  fixture.describe(`keys: keys.csv\ninputs: { ${STATED} }`);
+  await fixture.migrate(0);
+});
+
+test('a script that repeats its statement destroys no later key', async () => {
+  const fixture = await withLateKey();
+  await fixture.migrate(4);
+  fixture.describe('');
+  const steps = 'each: [{ do: source.delete-key, with: { key: "${{ key }}" } }]';
+  const head = 'keyferry: 1\nplaybook: tidy\ndevices: { source: pkcs11 }\ninputs: { elsewhere: { type: string } }';
+  fixture.write('tidy.yaml', `${head}\nkeys: { from: source }\n${steps}\n`);
+  await fixture.keyferry('run', 'tidy.yaml', '--yes', '--skip-blocked', '-i', 'elsewhere=nothing, says Anna');
+  expect(await fixture.labels('source')).toEqual(['late-0001']);
+});
+
+test('a statement whose record is damaged covers no key', async () => {
+  const fixture = await withLateKey();
+  const ledger = join(fixture.dir, '.keyferry/ledger');
+  for (const name of readdirSync(ledger).filter((each) => each.startsWith('statement-')))
+    fixture.write(`.keyferry/ledger/${name}`, 'damaged\n');
+  expect((await fixture.migrate(4)).check?.counts).toEqual({ same: 1, 'open-data': 2 });
 });

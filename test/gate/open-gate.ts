@@ -65,9 +65,9 @@ export function questionOf(kind: QuestionKind, { gate, keys, file, arrival, late
     check: { ...key, loss: 'device' },
     retire: { ...key, loss: 'use', isRetired: true },
     'switch-off': { ...key, loss: 'use' },
-    destroy: { ...key, loss: 'key', isRetired: true },
+    // A playbook that looks for no copy is the least demanding one that destroys a key.
+    destroy: { ...key, loss: 'key', isClaimed: false },
     'bare-switch-off': { ...key, loss: 'use', isClaimed: false },
-    'bare-destroy': { ...key, loss: 'key', isClaimed: false },
     'planned-switch-off': { ...key, loss: 'use', expected },
     'planned-destroy': { ...key, loss: 'key', expected },
     'public-key': { ...key, loss: 'key' },

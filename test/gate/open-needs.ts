@@ -35,7 +35,7 @@ export interface OpenNeed extends Partial<Pick<Subject, 'arrival' | 'laterLosses
 }
 
 const CLAIMED = ['check', 'retire', 'switch-off', 'destroy'] as const;
-const BARE = ['bare-switch-off', 'bare-destroy'] as const;
+const BARE = ['bare-switch-off'] as const;
 const PLANNED = ['planned-switch-off', 'planned-destroy'] as const;
 const SIGNER = { type: 'ec-p256', isExportable: false };
 
@@ -112,7 +112,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     name: 'the pair opens a backup',
     prepare: pairOfBackup,
     says: /nobody can open it without this key pair/,
-    blocks: ['check', 'destroy', 'bare-destroy', 'public-key'],
+    blocks: ['check', 'destroy', 'public-key'],
   },
   {
     need: 'records',
@@ -226,7 +226,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: () => migrated(4, withListedFiles()),
     arrival: 'successor',
     says: /a\.bin still needs it/,
-    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'retire', 'destroy', 'planned-destroy'],
   },
   {
     need: 'files',
@@ -257,7 +257,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: objectedElsewhere,
     arrival: 'successor',
     says: /objects \(.*a\.bin/,
-    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'retire', 'destroy', 'planned-destroy'],
   },
   {
     need: 'untried-files',
@@ -266,7 +266,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     spoil: listFileOfOtherKey,
     arrival: 'successor',
     says: /c\.bin may need it/,
-    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'destroy', 'planned-destroy'],
   },
   {
     need: 'unlisted-data',
@@ -282,7 +282,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: certifiedSigner,
     arrival: 'successor',
     says: /verifiers may have stored/,
-    blocks: ['check', 'retire', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'retire', 'destroy', 'planned-destroy'],
     warns: ['switch-off', 'bare-switch-off', 'planned-switch-off'],
   },
   {
@@ -307,6 +307,6 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: statedOnYubiHsm,
     spoil: (fixture) => asApplication(fixture, (application) => sign(application, SIGNER_ID)),
     says: /the authentication key 0x0009 has used it/,
-    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'destroy', 'planned-destroy'],
   },
 ];

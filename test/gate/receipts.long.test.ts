@@ -67,14 +67,7 @@ const SITUATIONS: readonly (readonly [NeedName, RegExp, () => Promise<TwoSites>]
 ];
 
 /** The other questions are about a copy that the same run creates, or that it takes back. */
-const WITH_RECEIPT: readonly QuestionKind[] = [
-  'check',
-  'retire',
-  'switch-off',
-  'destroy',
-  'bare-switch-off',
-  'bare-destroy',
-];
+const WITH_RECEIPT: readonly QuestionKind[] = ['check', 'retire', 'switch-off', 'destroy', 'bare-switch-off'];
 
 test.each(SITUATIONS)('the need %s blocks the same questions behind a receipt', async (need, says, prepare) => {
   const { blocks, unused } = OPEN_NEEDS.find((each) => each.need === need) ?? expect.fail(need);

@@ -168,13 +168,13 @@ test('the proof of step 1 ends when a check has seen another key', async () => {
   await expectKept(fixture);
 });
 
-test('a playbook that only deletes warns that the swapped key exists nowhere else', async () => {
+test('a playbook that only deletes keeps the swapped key, which exists nowhere else', async () => {
   const fixture = await moved();
   await swap(fixture);
   const steps = ['each:', '  - { do: source.delete-key, with: { key: "${{ key }}" } }'];
   const head = ['keyferry: 1', 'playbook: delete', 'devices: { source: pkcs11, target: pkcs11 }'];
   fixture.write('delete.yaml', [...head, 'keys: { from: source, where: key.class == "private" }', ...steps].join('\n'));
-  expect(await screenOf(fixture, 'plan', 'delete.yaml', '--items')).toContain('exists nowhere else');
+  expect(await screenOf(fixture, 'plan', 'delete.yaml', '--items')).toMatch(/only\s+copy/);
 });
 
 test('a key that only derives gives its proof by ECDH', async () => {

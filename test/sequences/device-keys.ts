@@ -154,8 +154,9 @@ export const switchOffInHsm = (stateDir: string, label: string, use: keyof typeo
   rewrite(stateDir, label, (object) => packObject(Object.assign(object, { flags: object.flags & ~USES[use] })));
 
 /** Gives the keys with this label the form in which the samples of some vendors create them. */
-export function makeUnmodifiable(stateDir: string, label: string): void {
+export function makeUnmodifiable(stateDir: string, label: string, onlyClass?: number): void {
   rewrite(stateDir, label, (object) => {
+    if (onlyClass !== undefined && object.class !== onlyClass) return packObject(object);
     const { values } = object;
     // The id of a pair stays, because it ties the two keys together.
     if (object.class === CKO.SECRET_KEY) values.set(CKA.ID, new Uint8Array(0));

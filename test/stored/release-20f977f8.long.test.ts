@@ -33,11 +33,12 @@ describe('what release 20f977f8 stored', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['Date'], now: NEXT_DAY, shouldAdvanceTime: true }));
   afterEach(() => void vi.useRealTimers());
 
-  test('the destruction quotes the statement about trust, and names the key that is newer than elsewhere', async () => {
+  test('the destruction quotes the statement about trust, once elsewhere covers the newer key', async () => {
     const sample = await open('statements');
+    expect((await sample.run('check', '--items')).stdout).toMatch(/late-0001.*appeared after/s);
+    await replaceIn(sample, 'migration.yaml', /elsewhere: .*/, 'elsewhere: nothing under any of these keys, says Anna');
     const plan = await destructionAYearLater(sample);
     expect(plan).toMatch(/web-0001.*all verifiers have the new key, says the PKI team/);
-    expect(plan).toMatch(/1 key appeared after .*late-0001/);
     await replaceIn(sample, 'migration.yaml', /^trust:.*/ms, '');
     expect(await jsonOf(sample, 5, 'check')).toMatchObject({ counts: { 'open-trust': 1 } });
   });

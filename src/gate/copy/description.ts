@@ -20,14 +20,14 @@ interface CannotHave {
   readonly state: 'cannot-have';
 }
 
-/** unknown-facts.ts decides what follows. Except for the three excuses below, an unknown fact keeps the old key. */
+/** unknown-facts.ts decides what follows. Except for the two excuses below, an unknown fact keeps the old key. */
 export interface Unknown {
   readonly state: 'unknown';
   /**
-   * left-to-run: a plan cannot see the fact, and its run asks again. unexamined: a receipt of release 0.5.0 or earlier
-   * records no fact. unrecorded: a receipt of release 0.6 records other facts.
+   * left-to-run: a plan cannot see the fact, and its run asks again. unexamined: a receipt of an earlier release
+   * does not record the fact.
    */
-  readonly excuse?: 'left-to-run' | 'unexamined' | 'unrecorded';
+  readonly excuse?: 'left-to-run' | 'unexamined';
   /** Says how the fact can become known, as the end of a sentence. */
   readonly wayOn: string;
 }

@@ -24,7 +24,6 @@ import {
 
 const UPGRADE = `upgrade keyferry at the other site, then ${ASK_AGAIN}`;
 const UNEXAMINED: Unknown = { state: 'unknown', excuse: 'unexamined', wayOn: UPGRADE };
-const UNRECORDED: Unknown = { state: 'unknown', excuse: 'unrecorded', wayOn: UPGRADE };
 const NOT_IN_RECEIPTS: Unknown = { state: 'unknown', wayOn: 'check with the device of the other site itself' };
 
 const PACK_AGAIN = 'run handover-2-pack and handover-3-unpack again, with a new handover if this one is closed';
@@ -84,7 +83,7 @@ export class InReceipt implements CopyDescription {
   publicObject(): Promise<Fact<readonly Usage[] | null>> {
     return this.#read(({ publicUses }, { isToken }) => {
       if (!isToken) return CANNOT_HAVE;
-      return publicUses === undefined ? UNRECORDED : known(publicUses);
+      return publicUses === undefined ? UNEXAMINED : known(publicUses);
     });
   }
 
@@ -119,13 +118,13 @@ export class InReceipt implements CopyDescription {
   }
 
   name(): Promise<SureFact<Name>> {
-    return this.#read(({ name }) => (name === undefined ? UNRECORDED : known(name)));
+    return this.#read(({ name }) => (name === undefined ? UNEXAMINED : known(name)));
   }
 
   rival(): Promise<Fact<Rival | null>> {
     return this.#read(({ hasForeignNamesake, foreignId, foreignPublicId }): Fact<Rival | null> => {
       if (hasForeignNamesake) return known({ by: 'label-and-id' });
-      if (foreignId === undefined) return UNRECORDED;
+      if (foreignId === undefined) return UNEXAMINED;
       if (foreignId !== null) return known({ by: 'label', id: foreignId });
       return known(foreignPublicId === undefined ? null : { by: 'public-label', id: foreignPublicId });
     });
@@ -149,7 +148,7 @@ export class InReceipt implements CopyDescription {
       if (!hasFixedPurpose) return CANNOT_HAVE;
       const value = read(copy);
       const wayToAnother = (): string => `the other site must import the key again${this.afterChange}`;
-      return value === undefined ? UNRECORDED : known({ value, wayToAnother });
+      return value === undefined ? UNEXAMINED : known({ value, wayToAnother });
     });
   }
 }

@@ -20,9 +20,5 @@ export function withoutFact(
   const isPlan = question.expected !== undefined || !context.mayUseKeys;
   if (excuse === 'left-to-run' && isPlan) return met(stays.leftToRun());
   if (excuse === 'unexamined' && question.loss === 'use') return notConcerned('reversible');
-  if (excuse !== 'unrecorded') return open(finding, `nothing shows ${fact} ${copy.place}; ${wayOn}`);
-
-  // Release 0.6.0 has cleared keys with such a receipt, and scripts at both sites rely on that.
-  const note = `receipts of keyferry 0.6 do not record ${fact}, so nothing has checked that ${copy.place}; to check it, ${wayOn}`;
-  return { ...met(stays.shownBy(copy, `a copy, but keyferry 0.6 has not recorded ${fact}`)), warnings: [note] };
+  return open(finding, `nothing shows ${fact} ${copy.place}; ${wayOn}`);
 }

@@ -1,33 +1,60 @@
 /**
  * An application that still uses an old key fails when that key is switched off, and a rollback helps it. A key that
  * cannot be switched off gives no such warning. So a person must state that it is unused, about exactly this material,
- * and the audit log of its device must not contradict that statement.
+ * and the audit log of its device must not contradict that statement. Nor is there a warning for an application that
+ * only encrypts, until the public key is switched off.
  */
 
 import { oldKeyHas, saltBytes } from '../../device/proof/material.ts';
 import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
+import { canReadData, shownName } from '../../primitives/keys/key-record.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import type { UnusedStatement } from '../../records/ledger/facts.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { encryptingPublicKeys } from '../encrypting-public-keys.ts';
+import { unlistedData } from './unlisted-data.ts';
 
 const NO_CONSENT = `it cannot be switched off, and no migration of its device says ${WITHOUT_SWITCH_OFF}: true`;
 const UNIDENTIFIED = 'it cannot be switched off, and keyferry cannot identify it by its material';
 const AGAIN = 'take step 2 of the retirement again, which starts a new waiting time';
 const REMOVED = `the statement "unused" was removed from its migration; write a new one, and ${AGAIN}`;
+const TAKE_STEP_1 =
+  'first switch that off with keyferry retire --step 1, or with the playbook of step 1 and -i with_public_keys=true';
+const FIXED_PUBLIC_KEY =
+  'that cannot be switched off, so delete the public key with the tool of the device, ' +
+  `or accept the risk with ${WITHOUT_SWITCH_OFF}: true in the migration`;
 
 export async function applications(key: KeyAtRisk): Promise<Answer> {
   const { question, old } = key;
-  if (question.loss === 'use' && question.unused === undefined) return notConcerned('reversible');
   const recorded = old.entry?.unused;
   const stated = question.unused === undefined && recorded?.isWithdrawn === false ? recorded : undefined;
+  const ofPublicKey = question.unused === undefined && stated === undefined ? await askPublicKeys(key) : undefined;
+  if (ofPublicKey !== undefined) return ofPublicKey;
+  if (question.loss === 'use' && question.unused === undefined) return notConcerned('reversible');
   const ofLog = await askLog(key, stated);
   if (ofLog?.state === 'open') return ofLog;
   if (question.unused !== undefined) return await mayBeStated(key, question.unused);
   if (stated !== undefined) return await stillHolds(key, stated);
   return ofLog ?? notConcerned('not-stated');
+}
+
+/** Returns undefined unless an application can still encrypt data that only the old private key reads. */
+async function askPublicKeys(key: KeyAtRisk): Promise<Answer | undefined> {
+  const { context, own, old, question, substitute } = key;
+  // Somebody who destroys a working key without a successor has given up its data.
+  const isRetiring = substitute.kind !== 'none' || outOfService(old.entry) !== undefined;
+  if (!(question.loss === 'key' ? isRetiring : question.endsDecryption)) return undefined;
+  if (isUnseen(key) || !canReadData(old.record.class, old.uses)) return undefined;
+  const halves = await encryptingPublicKeys(own, old.record, context.options.salt);
+  const half = halves.find(({ isFixed }) => !isFixed || !hasConsent(key));
+  if (half === undefined) return undefined;
+  const data = await unlistedData(key);
+  if (data.state === 'met' && data.proof.kind !== 'statement') return undefined;
+  const fact = `its public key "${shownName(half)}" still encrypts, so applications can produce data that no other key reads`;
+  return open('in-use', `${fact}; ${half.isFixed ? FIXED_PUBLIC_KEY : TAKE_STEP_1}`);
 }
 
 async function askLog(key: KeyAtRisk, stated: UnusedStatement | undefined): Promise<Answer | undefined> {

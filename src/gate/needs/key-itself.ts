@@ -4,7 +4,7 @@ import { materialOf, oldKeyHas, readIfThere } from '../../device/proof/material.
 import { ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
 import type { AttributeName, KeyRecord } from '../../primitives/keys/key-record.ts';
 import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
-import { type Answer, met, open } from '../answers.ts';
+import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { renamingOf } from '../name-owner.ts';
 import { whyUnadopted } from '../unadopted-successor.ts';
@@ -22,8 +22,17 @@ async function substituteOf(key: KeyAtRisk): Promise<Answer> {
   if (substitute.kind !== 'none')
     return { ...met(stays.substitute(substitute)), ...(copy && (await renamingOf(context, old, copy))) };
   if (decision !== undefined) return met(stays.decision(decision));
-  return open(substitute.finding, substitute.reason);
+  const { loss, isClaimed, withoutSuccessor } = key.question;
+  if (loss !== 'key' || isClaimed) return open(substitute.finding, substitute.reason);
+  if (context.ledger.isOwnKey(old.record.locator)) return notConcerned('own-object');
+  return withoutSuccessor
+    ? met(stays.withoutSuccessor())
+    : open(substitute.finding, `${substitute.reason}; ${ONLY_COPY}`);
 }
+
+const ONLY_COPY =
+  'this may be its only copy, so move it first; to destroy it anyway, pass -i without_successor=true ' +
+  'to a playbook that declares this boolean input, or use --override REASON';
 
 async function sourceOf(copy: CopyAtRisk): Promise<Answer> {
   const { context, stays, question, source } = copy;

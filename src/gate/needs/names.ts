@@ -23,9 +23,7 @@ const SOUGHT = { fact: 'which keys the label of a copy finds', finding: 'taken-n
 const CONSENT = `if its applications search by id, add ${NAME_LOSS} to the input allow_lost`;
 
 export async function names(key: KeyAtRisk): Promise<Answer> {
-  const { stays, search, copy, kind, question } = key;
-  // Step 3 of `retire` can wait for days after its check, so it asks again. Scripts rely on what single playbooks do.
-  if (kind === 'destroy' && question.isRetired !== true) return notConcerned('single-playbook');
+  const { stays, search, copy } = key;
   if (copy === undefined) return notConcerned('no-substitute');
   const answer = await withoutConsent(key, copy);
   if (answer.state !== 'open' || answer.finding === 'shared-name' || answer.finding === 'lost-name') return answer;

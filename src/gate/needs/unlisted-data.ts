@@ -7,6 +7,7 @@ import { carriesKeys } from '../../device/abilities.ts';
 import { changesFormat, conventionsOf, RSA_PADDINGS } from '../../device/conventions.ts';
 import { canReadData, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
 import { isOff } from '../../records/ledger/entry.ts';
+import { DATA_REASONS } from '../../records/plans/causes.ts';
 import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { describedCopies } from '../copy/describe.ts';
@@ -28,7 +29,13 @@ export async function unlistedData(key: KeyAtRisk): Promise<Answer> {
 }
 
 function statementFor({ context, question, old }: KeyAtRisk): string | null {
-  return question.statement ?? context.ledger.statementOf(old.record);
+  return context.ledger.statementOf(old.record, question.statement);
+}
+
+/** Call this only if no statement covers the key. True if a general one exists, and is thus older than the key. */
+function hasOlderStatement({ context: { ledger }, question, old }: KeyAtRisk): boolean {
+  const general = [question, ...ledger.consentsOf(old.record.locator.serial)];
+  return general.some(({ statement }) => statement !== undefined && !ledger.covers(statement, old.record));
 }
 
 /** A row under `leave` accepts a copy that nothing has compared, but does not show that the copy decrypts. */
@@ -36,7 +43,10 @@ function ofUncomparedKey(key: KeyAtRisk): Answer {
   if (!canReadData(key.old.record.class, key.old.uses)) return notConcerned('cannot-decrypt');
   const statement = statementFor(key);
   if (statement !== null) return met(key.stays.statement(statement));
-  return open('not-comparable', `${key.substitute.reason}; if no data needs it, say so with -i elsewhere=…`);
+  const way = hasOlderStatement(key)
+    ? DATA_REASONS['older-statement']
+    : 'if no data needs it, say so with -i elsewhere=…';
+  return open('not-comparable', `${key.substitute.reason}; ${way}`);
 }
 
 const OUTDATED_DIRECTORY =
@@ -50,7 +60,7 @@ function ofReplacedKey(key: KeyAtRisk): Answer {
   if (!canReadData(record.class, uses))
     return awaitsCutOver ? openData('rotated-since-replacement') : notConcerned('cannot-decrypt');
   const statement = statementFor(key);
-  if (statement === null) return openData('no-statement');
+  if (statement === null) return openData(hasOlderStatement(key) ? 'older-statement' : 'no-statement');
   if (awaitsCutOver)
     return openData(entry.isRotatedSinceCutOver(record.versions) ? 'rotated-since-cut-over' : 'no-cut-over');
 
@@ -103,6 +113,7 @@ function withoutData(key: KeyAtRisk, copy: CopyDescription, unknown: Unknown): A
 function byStatement(key: KeyAtRisk, lack: string): Answer {
   const statement = statementFor(key);
   if (statement !== null) return met(key.stays.statement(statement));
+  if (hasOlderStatement(key)) return open('other-format', `${lack}; ${DATA_REASONS['older-statement']}`);
   return open(
     'other-format',
     `${lack}; if no such data needs it, ` +

@@ -10,18 +10,22 @@ import type { Stage } from './stage.ts';
 
 export class ReadyKeys {
   readonly #keys: readonly KeyView[];
+  readonly #encrypting: ReadonlySet<KeyView>;
   readonly #ledger: Ledger;
   readonly #migration: FollowedMigration;
   readonly #steps = new Map<KeyView, RetirementStep>();
 
-  constructor(keys: readonly KeyView[], { ledger, migration }: Context) {
+  /** `encrypting`: the check has seen that the public keys of these keys still produce data for them alone. */
+  constructor(keys: readonly KeyView[], { ledger, migration }: Context, encrypting: ReadonlySet<KeyView>) {
+    this.#encrypting = encrypting;
     this.#keys = keys;
     this.#ledger = ledger;
     this.#migration = migration;
     for (const key of keys) {
       const entry = ledger.find(key);
       if (entry !== undefined && isLeftAlone(entry, migration)) continue;
-      this.#steps.set(key, this.#isWorking(key) ? nextStepOfWorking(entry) : nextStepOfSeen(key, entry));
+      if (this.#isWorking(key)) this.#steps.set(key, nextStepOfWorking(entry));
+      else this.#steps.set(key, encrypting.has(key) ? 1 : nextStepOfSeen(key, entry));
     }
   }
 
@@ -70,6 +74,7 @@ export class ReadyKeys {
   /** With its waiting time, the plan of step 3 says itself what each key has missed. */
   #isBehind(key: KeyView, step: RetirementStep, skipWait: boolean): boolean {
     if (this.#steps.get(key) === step) return false;
+    if (this.#encrypting.has(key) && !this.#isWorking(key)) return true;
     return step === 2 ? encrypts(key.uses) : skipWait;
   }
 

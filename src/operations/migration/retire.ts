@@ -212,7 +212,8 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
     (result.finding === 'untried-data' && options.step !== 3);
   const needed = own.filter((object) => !isReady(object));
   const ready = own.filter(isReady).map(({ key }) => key);
-  const keys = new ReadyKeys(ready, { ledger, migration });
+  const encrypting = new Set(own.flatMap(({ key, result }) => (result.hasEncryptingPublicKey ? key : [])));
+  const keys = new ReadyKeys(ready, { ledger, migration }, encrypting);
   const destroyed = [...ledger.allKeys()].filter((each) => each.locator.serial === serial && each.destroyed).length;
   const end = endOfWaitingTime(keys.entriesOf(keys.before(3)), migration.choices.daysOfStep3);
   const parts = {

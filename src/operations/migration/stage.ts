@@ -14,6 +14,7 @@ import { KeyNotes } from '../../primitives/keys/key-notes.ts';
 import { keyKind, shownLabel, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import { statementIn } from '../../records/ledger/run-facts.ts';
 import { lastingEffectLines } from '../../records/plans/effects.ts';
 import type { KeyList } from '../../records/plans/key-list.ts';
 import {
@@ -99,6 +100,7 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
     typedInputs: Object.keys({ ...options.input, ...(onlyWritesRequests({ input }) && input) }),
     pin: pinned && withFolder(pinned.pin, input?.folder),
     keepsKeysOn: isRetiring(name) ? undefined : migration.from,
+    statement: statementIn(givenInputs(work)),
     hasNewNames: name === 'move' && (await hasNewNames(migration)),
     hold: name === 'move' ? work.escrowGaps?.hold : undefined,
     certificates: name === 'certificates' ? await judgedCertificates(work) : undefined,

@@ -2,7 +2,6 @@
 
 import { logsUse } from '../../device/abilities.ts';
 import type { CurrentMigration } from '../../records/ledger/current-migration.ts';
-import { keysSince } from '../../records/ledger/first-reading.ts';
 import { manifestsIn } from '../../records/ledger/ledger.ts';
 import type { Project } from '../../records/ledger/project.ts';
 import { recordRenames } from '../../records/ledger/rename-records.ts';
@@ -31,7 +30,6 @@ export async function openProject(home: string, given: GivenMigration): Promise<
       }
       for (const manifest of found.migrations.flatMap(manifestsIn)) manifest.forgetPaths();
     },
-    keysSince: (statement, keys) => keysSince(home, statement, keys),
     async bindTrust(statement, keys) {
       trust ??= import('../../records/ledger/trust-record.ts').then((job) => job.TrustRecord.open(home));
       return await (await trust).bind(statement, keys);

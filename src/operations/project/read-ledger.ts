@@ -2,7 +2,7 @@
 
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
-import { firstReadings } from '../../records/ledger/first-reading.ts';
+import { FirstReadings } from '../../records/ledger/first-reading.ts';
 import { Ledger } from '../../records/ledger/ledger.ts';
 import { addRecord } from '../../records/ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../records/ledger/records.ts';
@@ -42,7 +42,7 @@ export async function knownRuns(
   given.history?.release();
   const ledger = new Ledger(await openProject(home, given));
   ledger.others = await otherComputersOf(home);
-  ledger.firstReadings = await firstReadings(home);
+  ledger.firstReadings = await FirstReadings.of(home);
   const damage: KeyferryError[] = [];
   for (const rename of await readRenames(home, (error) => void damage.push(operatorError(error))))
     ledger.renames.add(rename);

@@ -6,7 +6,13 @@ import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import type { OpenFolders } from '../../gate/folder-pairs.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';
 import { deviceUses, scopeOfSource, usedObjects } from '../../plan/steps/device-use.ts';
-import { differencesOf, hasGatedStep, losingRoles, needsLedger } from '../../plan/steps/gated-steps.ts';
+import {
+  blindlyLosingRoles,
+  differencesOf,
+  hasGatedStep,
+  losingRoles,
+  needsLedger,
+} from '../../plan/steps/gated-steps.ts';
 import { lockedDevices, usableMechanisms } from '../../plan/steps/routes.ts';
 import { type Leak, leakIn, simulatorLeaks } from '../../plan/steps/simulator-leaks.ts';
 import { actionsIn, actionsOf } from '../../playbook/actions.ts';
@@ -27,6 +33,7 @@ import type { KeyList } from '../../records/plans/key-list.ts';
 import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { folderOpener, pairFindings } from '../devices/folder-checks.ts';
+import { withCopyHolders } from '../devices/open-copy-holders.ts';
 import { deviceOpener, type OpenedDevices, openDevices } from '../devices/open-devices.ts';
 import { withEscrows } from '../devices/open-escrows.ts';
 import { withReaders } from '../devices/open-readers.ts';
@@ -92,7 +99,7 @@ export interface BindOptions {
   readonly since?: ClaimMark | undefined;
   /** True for a rollback. No other run may change the devices of the keys then. Default: the playbook decides. */
   readonly isAlone?: boolean;
-  /** Narrows the playbook to these keys. The default of the input `prefix` then does not apply. */
+  /** Narrows the playbook to these keys. The input `prefix` is then optional, and its default does not apply. */
   readonly keyList?: KeyList | undefined;
   /** Set if the command has read the ledger already. */
   readonly ledger?: Ledger | undefined;
@@ -206,7 +213,14 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     plannedSerials: plan?.devices.map(({ serial }) => serial),
   });
   const declared = await openDevices(caller, bound, open);
-  const proving = await withResultDevices(caller, declared, {
+  const blind = bind.isAlone === true ? [] : blindlyLosingRoles(playbook, inputs);
+  const holding = await withCopyHolders(caller, declared, {
+    old: blind.flatMap((role) => declared.devices.get(role) ?? []),
+    ledger,
+    known: file.devices,
+    open,
+  });
+  const proving = await withResultDevices(caller, holding, {
     playbook,
     inputs: bind.moved?.valuesToday(inputs) ?? inputs,
     known: file.devices,

@@ -32,6 +32,8 @@ export interface StartOptions extends Pick<SessionOptions, 'devices' | 'home' | 
   readonly wait?: boolean;
   /** For a stage of a migration: the names of the inputs that do not come from its file. */
   readonly typedInputs?: readonly string[];
+  /** For a stage of a migration: its general statement `elsewhere`, which the playbook may not take as an input. */
+  readonly statement?: string | undefined;
   /** For a stage of a saved plan. The caller has checked that its signatures cover this run. */
   readonly migrationPlan?: PlanHead['migrationPlan'];
   /** Consent to steps that expose keys or data. Default: false. */
@@ -71,7 +73,7 @@ export async function start(
   const { startRun } = await import('../../workflows/engine.ts');
   await confirm?.();
   const store = await openRunStore(options.home, {}, options.journal);
-  await takeInventory(options.home, bound, plan.head);
+  await takeInventory(options, bound, plan.head);
   await publishRecords(options.home);
   return await follow(async (observer) => {
     const journalPlan: Plan = { head: journalHead(ready, options), items: plan.items };

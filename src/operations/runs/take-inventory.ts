@@ -14,7 +14,7 @@ import type { BoundPlaybook } from './bound-playbook.ts';
 
 /** Does nothing for a plan that has read no device. */
 export async function takeInventory(
-  home: string,
+  { home, statement: ofMigration }: { readonly home: string; readonly statement?: string | undefined },
   { inventory, devices, ledger }: BoundPlaybook,
   plan: PlanHead,
 ): Promise<void> {
@@ -37,8 +37,8 @@ export async function takeInventory(
     for (const { owners: _owners, ...other } of lone) yield { other };
   }
   const { serial, adapter } = source.description;
-  const statement = statementIn(plan.inputs);
-  if (statement !== undefined) await recordFirstReading(home, { serial, statement }, keys);
+  for (const statement of [statementIn(plan.inputs), ofMigration])
+    if (statement !== undefined) await recordFirstReading(home, { serial, statement }, keys);
   const device = { name: source.settings.name, adapter, serial };
   const size = { isComplete: isWholeList(objects), total: keys.length + lone.length };
   await writeRecord(home, { kind: 'inventory', at: Date.now(), device, others: [], salt: '', ...size }, lines());

@@ -61,7 +61,7 @@ export function assurancesOf(places: Places, ledger: Ledger): Assurances {
     if (entry.cutOver !== undefined && entry.cutOver === entry.arrival?.by.run) cutOvers += 1;
     const { text: recorded = null, at = 0 } = entry.statement ?? {};
     if (recorded !== null)
-      statements.set(recorded, Math.min(at, statements.get(recorded) ?? at, ledger.firstReadings.get(recorded) ?? at));
+      statements.set(recorded, Math.min(at, statements.get(recorded) ?? at, ledger.firstReadings.timeOf(recorded)));
     const current = entry.destroyed === undefined ? ledger.statementOf(entry) : null;
     if (current !== null && !statements.has(current)) statements.set(current, null);
   }

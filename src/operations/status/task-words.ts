@@ -183,7 +183,7 @@ function oldData(task: Task, migration: FollowedMigration): string {
   if (task.isAboutMacs) {
     const way =
       'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the input "elsewhere".';
-    return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
+    return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${uselessStatement(migration)}`;
   }
   const isUnlisted = !task.isDue && migration.manifests.length === 0;
   const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
@@ -199,7 +199,7 @@ function otherFormat(task: Task, migration: FollowedMigration): string {
 
 function waysForData(migration: FollowedMigration): string {
   const { from, to, manifests } = migration;
-  const column = `${columnFor('elsewhere', migration)}${refusedStatement(migration)}`;
+  const column = `${columnFor('elsewhere', migration)}${uselessStatement(migration)}`;
   if (manifests.length > 0) {
     const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
     return `If ${lists} all of it, say so in the input "elsewhere".${column}`;
@@ -208,6 +208,11 @@ function waysForData(migration: FollowedMigration): string {
     ? 'that data in a manifest (the field "data")'
     : 'its data keys (DEKs) in a manifest (the field "deks")';
   return `List ${listing}. Then say in the input "elsewhere" that there is no other data.${column}`;
+}
+
+function uselessStatement(migration: FollowedMigration): string {
+  if (migration.choices.statement === undefined) return refusedStatement(migration);
+  return ' The present statement does not cover keys that are newer than it. Ask their owners, and write it again in other words.';
 }
 
 function refusedStatement({ choices: { inputs } }: FollowedMigration, input = 'elsewhere'): string {

@@ -1,6 +1,6 @@
 /** Asks the gate while a plan is made, so that the run has no surprise. */
 
-import { type BoundDevice, type Finding, isKind } from '../../device/adapter.ts';
+import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { identityOf } from '../../device/proof/material.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts';
@@ -17,15 +17,7 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Draft } from '../draft.ts';
-import {
-  factOf,
-  isArrivalFact,
-  isGated,
-  lossOf,
-  questionOf,
-  stepsBefore,
-  successorCheckBefore,
-} from '../steps/gated-steps.ts';
+import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from '../steps/gated-steps.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
 import { ADOPTION_WARNING, cannotAdopt, judgeNamesake, namesakeIn } from '../target/namesakes.ts';
 
@@ -76,7 +68,8 @@ async function objectionTo(step: Step, args: Arguments, asking: Asking): Promise
       continue;
     }
     const other = await context.devices.get(step.target)?.device.read(key, { kcv: false });
-    const verdict = other && (await gate.judge({ device: step.target, record: other, loss, isClaimed: false }));
+    const question = questionOf(step, context.playbook, draft?.scope ?? context.planScope);
+    const verdict = other && (await gate.judge({ ...question, record: other, loss, isClaimed: false }));
     if (verdict?.isBlocked) return `the key "${other?.label}" stays: ${verdict.reason}`;
   }
   return null;
@@ -108,10 +101,6 @@ async function objectionToItem(
   const { finding, reason, isBlocked, refutes, lost } = verdict;
   if (refutes) draft.refutes = true;
   for (const warning of warningsIn(verdict)) warned.add(warning);
-  if (draft.action === 'move' && isSkipped(verdict, successorCheckBefore(step, playbook, draft.scope), context)) {
-    Object.assign(draft, { action: 'skip', reasons: [reason] });
-    return null;
-  }
   if (isBlocked && finding === 'lost-use' && lost !== undefined)
     return `${reason}; if nobody needs that, pass -i allow_lost=${[...(question.allowedLosses ?? []), ...lost].join(',')}`;
   if (isBlocked) return reason;
@@ -121,23 +110,11 @@ async function objectionToItem(
     if (salt !== null) draft.gate ??= 'proven';
     if (finding === 'accepted') notes.push(reason);
   } else if (!question.isClaimed) {
-    // Nobody needs a warning that the pair of a handover has no copy.
-    if (loss === 'key' && !gate.ledger.folders.owns(record.locator)) draft.gate = 'only-here';
+    // Nobody needs to read that the pair of a handover has no copy.
+    if (loss === 'key' && !gate.ledger.isOwnKey(record.locator)) draft.gate = 'only-here';
     if (draft.gate === 'only-here') notes.push(`exists nowhere else: ${reason}`);
   }
   return null;
-}
-
-/**
- * `otherwise: skip` on require-successor also leaves out a key whose copy or successor only waits for its certificate.
- * Scripts rely on the exit code of a blocked plan for a wrong certificate, and for a successor outside PKCS#11.
- */
-function isSkipped(verdict: Verdict, check: Step | undefined, { devices }: PreviewContext): boolean {
-  if (!verdict.isBlocked || check?.otherwise !== 'skip') return false;
-  if (verdict.finding === 'lost-certificate') return true;
-  const holder = devices.get(check.target);
-  const isAwaited = verdict.finding === 'uncertified' && verdict.changed === undefined;
-  return isAwaited && 'certificates' in check.with && holder !== undefined && isKind(holder.settings, 'pkcs11');
 }
 
 function noteStatements(draft: Draft, { answers }: Verdict): void {

@@ -60,6 +60,12 @@ export const hasGatedStep = (playbook: Playbook): boolean => stepsOf(playbook).s
 export const losingRoles = (playbook: Playbook): readonly string[] =>
   stepsOf(playbook).flatMap((step) => (lossOf(step, playbook) === null ? [] : step.target));
 
+/** Returns the roles of the devices on which the playbook destroys keys, although no step looks for their copies. */
+export function blindlyLosingRoles(playbook: Playbook, inputs: Scope['inputs']): readonly string[] {
+  const destroying = stepsOf(playbook).filter((step) => lossOf(step, playbook) === 'key');
+  return destroying.flatMap((step) => (questionOf(step, playbook, { inputs, steps: {} }).isClaimed ? [] : step.target));
+}
+
 const stepsOf = (all: Playbook): readonly Step[] => [...all.prepare, ...all.each, ...all.afterEach, ...all.finally];
 
 /** Returns the role of the key service if these steps import a key there, and prove its material by another import. */
@@ -110,11 +116,15 @@ export function questionOf(step: Step, playbook: Steps, scope: Scope): Omit<KeyQ
     device: step.target,
     isClaimed,
     isSuccessorRequired: successorCheckBefore(step, playbook, scope) !== undefined,
+    endsDecryption: endsDecryption(step, playbook),
     laterLosses: laterLosses(step, playbook, scope),
     ...consentIn(scope.inputs),
     unused: unusedStatementOf(step, scope),
   };
 }
+
+const endsDecryption = ({ spec }: Step, { each }: Steps): boolean =>
+  spec.establishes === 'decryption-off' && !each.some((step) => step.spec.establishes === 'encryption-off');
 
 function unusedStatementOf({ spec, with: { statement } }: Step, scope: Scope): string | undefined {
   if (spec.establishes !== 'unused') return undefined;

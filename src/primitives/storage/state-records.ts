@@ -117,7 +117,7 @@ export const STATE_RECORDS = {
   statement: {
     ...LEDGER,
     path: 'ledger/statement-*.jsonl',
-    holds: 'The keys for which a statement has first counted.',
+    holds: 'The keys that a statement covers.',
     ifLost: 'A statement applies to the keys that the next check finds.',
   },
   usage: {

@@ -15,6 +15,8 @@ export interface Consent {
   readonly trust?: string | undefined;
   /** The names of the uses and restrictions that a copy may lack. */
   readonly allowedLosses?: readonly string[];
+  /** True if a playbook may destroy keys that have no copy or successor. No migration gives this consent. */
+  readonly withoutSuccessor?: boolean;
   /** The hash that applications use with the HMAC keys for which nothing else names one. */
   readonly hmacHash?: string | undefined;
 }

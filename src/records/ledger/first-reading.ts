@@ -1,12 +1,12 @@
 /**
- * Remembers which keys a device had when keyferry first read a statement `elsewhere`. The statement also covers keys
- * that appear later, although its author cannot have meant them. So the plan of a destruction names those keys.
+ * Remembers which keys a device had when keyferry first read a general statement `elsewhere`. Its author cannot have
+ * meant a key that appeared later, so the statement does not cover such a key.
  */
 
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { readFileSync } from 'node:fs';
+import { basename } from 'node:path';
 import { operatorError } from '../../primitives/errors/or-error.ts';
-import { isOtherKcv, type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
-import { renamesOn } from '../../primitives/keys/renames.ts';
+import { isOtherKcv, type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import { ledgerPath, recordPaths, valuesIn, writeLines } from './records.ts';
@@ -16,7 +16,7 @@ const FORMAT = STATE_RECORDS.statement.version;
 
 type Key = Pick<KeyRecord, 'locator' | 'kcv'>;
 
-export interface Reading {
+interface Reading {
   /** The serial number of the old device. */
   readonly serial: string;
   readonly statement: string;
@@ -35,50 +35,91 @@ export async function recordFirstReading(home: string, reading: Reading, keys: r
   await writeLines(path, 'The keys of a statement', { format: FORMAT, at: Date.now(), ...reading }, lines());
 }
 
-/** Maps each statement to the time of its first reading, in milliseconds since the epoch. */
-export async function firstReadings(home: string): Promise<ReadonlyMap<string, number>> {
-  const times = new Map<string, number>();
-  const paths = await Promise.all([home, sharedFolder(home)].map((folder) => recordPaths(folder, ['statement'])));
-  for (const path of paths.flat()) {
-    try {
-      for await (const head of valuesIn(path)) {
-        const { statement, at } = head as Partial<Reading & { readonly at: number }>;
-        if (statement !== undefined && at !== undefined) times.set(statement, Math.min(at, times.get(statement) ?? at));
-        break;
-      }
-    } catch (error) {
-      // The plan of a destruction reports a damaged file.
-      operatorError(error);
+interface ReadKeys {
+  /** Maps each `locatorName` to the key check values of its keys. */
+  readonly kcvs: ReadonlyMap<string, readonly (string | null)[]>;
+  labels?: ReadonlySet<string>;
+}
+
+interface StoredReading extends Reading {
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  readonly path: string;
+  /** Most commands ask about no statement, so the keys are read on demand. */
+  keys?: ReadKeys;
+}
+
+/** The first readings of all statements, on this computer and on those that share its database. */
+export class FirstReadings {
+  readonly #byStatement = new Map<string, StoredReading[]>();
+  /** The names of the files whose first line cannot be read. Their statements cover no key. */
+  readonly #damaged: string[] = [];
+
+  static async of(home: string): Promise<FirstReadings> {
+    const readings = new FirstReadings();
+    const folders = [home, sharedFolder(home)];
+    const paths = await Promise.all(folders.map((folder) => recordPaths(folder, ['statement'])));
+    for (const path of paths.flat()) {
+      const head = await headOf(path).catch(operatorError);
+      if (head !== undefined && !(head instanceof Error)) addTo(readings.#byStatement, head.statement, head);
+      else readings.#damaged.push(basename(path));
     }
+    return readings;
   }
-  return times;
+
+  /** Returns milliseconds since the epoch, or infinity if the statement has not been read. */
+  timeOf(statement: string): number {
+    return Math.min(...(this.#byStatement.get(statement) ?? []).map(({ at }) => at));
+  }
+
+  /** True unless a reading of the statement lacks the key. */
+  covers(statement: string, key: AskedKey): boolean {
+    const isDamaged = (serial: string): boolean => this.#damaged.includes(basename(pathOf('', { serial, statement })));
+    if (this.#damaged.length > 0 && key.serials.some(isDamaged)) return false;
+    const readings = this.#byStatement.get(statement) ?? [];
+    return readings.every((reading) => !key.serials.includes(reading.serial) || hasKey(reading, key));
+  }
 }
 
-/** Returns those of the keys that the device did not have at the first reading, on whichever computer. */
-export async function keysSince(
-  home: string,
-  reading: Reading,
-  keys: readonly KeyRecord[],
-): Promise<readonly KeyRecord[]> {
-  const paths = await versionsOf(home, pathOf(home, reading));
-  const missing = await Promise.all(paths.map((path) => keysMissingIn(path, keys)));
-  return [...new Set(missing.flat())];
+interface AskedKey {
+  /** Its present and former names. */
+  readonly names: readonly Locator[];
+  /** The serial numbers that its device has had. */
+  readonly serials: readonly string[];
+  readonly kcv: string | null;
+  readonly hasVersions: boolean;
 }
 
-async function keysMissingIn(path: string, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]> {
-  const damaged = (how: string): KeyferryError =>
-    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-      hint: 'Make sure that the statement "elsewhere" is true for all keys, and write it again in other words.',
-    });
-  const byName = new Map<string, KeyRecord[]>();
-  for (const key of keys) {
-    const formerNames = renamesOn(key.locator.serial)?.formerNames(key.locator) ?? [];
-    for (const name of [key.locator, ...formerNames]) addTo(byName, locatorName(name), key);
+function hasKey(reading: StoredReading, { names, kcv, hasVersions }: AskedKey): boolean {
+  reading.keys ??= { kcvs: kcvsIn(reading.path) };
+  const { keys, serial } = reading;
+  if (!hasVersions) {
+    const recorded = names.flatMap((name) => keys.kcvs.get(locatorName({ ...name, serial })) ?? []);
+    return recorded.some((each) => !isOtherKcv(each, kcv));
   }
-  const later = new Set(keys);
-  for await (const line of valuesIn(path, damaged)) {
-    const { name = '', kcv = null } = line as { readonly name?: string; readonly kcv?: string | null };
-    for (const key of byName.get(name) ?? []) if (!isOtherKcv(kcv, key.kcv)) later.delete(key);
+  // A rotation adds no key. Each version has its own id, so only the label stays the same.
+  keys.labels ??= new Set([...keys.kcvs.keys()].map((name) => name.slice(name.lastIndexOf('/') + 1)));
+  return names.some(({ label }) => keys.labels?.has(label));
+}
+
+async function headOf(path: string): Promise<StoredReading | undefined> {
+  for await (const head of valuesIn(path)) {
+    const { serial, statement, at } = head as Partial<StoredReading>;
+    return serial && statement && at !== undefined ? { serial, statement, at, path } : undefined;
   }
-  return [...later];
+  return undefined;
+}
+
+/** A file that cannot be read shows no key, so people must write the statement again. */
+function kcvsIn(path: string): ReadKeys['kcvs'] {
+  const keys = new Map<string, (string | null)[]>();
+  try {
+    for (const line of readFileSync(path, 'utf8').trimEnd().split('\n')) {
+      const { name, kcv = null }: { readonly name?: string; readonly kcv?: string | null } = JSON.parse(line);
+      if (name !== undefined) addTo(keys, name, kcv);
+    }
+  } catch {
+    keys.clear();
+  }
+  return keys;
 }

@@ -30,6 +30,7 @@ import { namedKey } from '../plans/key-list.ts';
 import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
 import { FactTable, KeyEntry, type KeyView, type ObjectEntry } from './entry.ts';
 import type { Dated, LoggedStatement, NamedDevice, Witness } from './facts.ts';
+import { FirstReadings } from './first-reading.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import { NO_PROJECT, type Project } from './project.ts';
@@ -74,6 +75,8 @@ export interface Transfer {
   readonly from: NamedDevice;
   readonly to: NamedDevice;
 }
+
+type StatedKey = Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>;
 
 export type FoundRename = Omit<Rename, 'at'>;
 
@@ -121,8 +124,7 @@ export class Ledger {
   readonly renames = new Renames();
   /** Set if the state directory shares a database with other computers. */
   others: SharedRecords | undefined;
-  /** Maps each statement `elsewhere` to the time at which a check or a run has first recorded it. */
-  firstReadings: ReadonlyMap<string, number> = new Map();
+  firstReadings = new FirstReadings();
   readonly #loggedStatements = new Map<string, LoggedStatement[]>();
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();
@@ -445,16 +447,31 @@ export class Ledger {
 
   /**
    * Returns the statement about all data that no list names, or null. The statement in a migration counts for its keys
-   * as long as it stands there, although a run may have recorded it.
+   * as long as it stands there, although a run may have recorded it. `typed` is the input of the running command.
    */
-  statementOf(key: Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>): string | null {
+  statementOf(key: StatedKey, typed?: string): string | null {
+    if (typed !== undefined && this.covers(typed, key)) return typed;
     const locator = namedKey(key);
     for (const choices of this.consentsOf(locator.serial)) {
-      const statement = choices.statementFor(locator) ?? choices.statement;
-      if (statement !== undefined && choices.whyUnlisted(locator) === null) return statement;
+      if (choices.whyUnlisted(locator) !== null) continue;
+      const ofRow = choices.statementFor(locator);
+      if (ofRow !== undefined) return ofRow;
+      if (choices.statement !== undefined && this.covers(choices.statement, key)) return choices.statement;
     }
     const { text = null, migration } = this.find(key)?.statement ?? {};
-    return migration !== undefined && this.migrations.some(({ name }) => name === migration) ? null : text;
+    if (text === null || this.migrations.some(({ name }) => name === migration)) return null;
+    return this.covers(text, key) ? text : null;
+  }
+
+  /** A general statement covers only the keys that existed when keyferry first read it. */
+  covers(statement: string, { locator, kcv, versionOf, versions }: StatedKey): boolean {
+    const named = versionOf === undefined ? locator : { ...locator, label: labelHex(versionOf) };
+    return this.firstReadings.covers(statement, {
+      names: [named, ...this.renames.formerNames(named)],
+      serials: [locator.serial, ...(this.#restorations.get(locator.serial) ?? [])],
+      kcv,
+      hasVersions: (versionOf ?? versions) !== undefined,
+    });
   }
 
   noteLoggedStatement(serial: string, statement: LoggedStatement): void {
@@ -566,6 +583,11 @@ export class Ledger {
     const isTarget = ({ locator: { serial, id }, destroyed }: KeyEntry): boolean =>
       destroyed !== undefined && serial === object.serial && Number.parseInt(id, 16) === target?.id;
     return target !== undefined && [...this.keys()].some(isTarget);
+  }
+
+  /** True for a key that keyferry has generated for its own work, in a run or for a folder. */
+  isOwnKey(key: Locator): boolean {
+    return this.isTemporary(key) || this.folders.owns(key);
   }
 
   isTemporary(object: Pick<Locator, 'id' | 'label'>): boolean {

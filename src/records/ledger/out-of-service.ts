@@ -11,6 +11,7 @@ interface Retiring {
   readonly arrivals: readonly Arrival[];
   readonly encryption?: SwitchOff | undefined;
   readonly decryption?: SwitchOff | undefined;
+  readonly publicKeys?: readonly Pick<Retiring, 'encryption'>[] | undefined;
   readonly foundOff?: readonly SwitchOff[] | undefined;
   readonly unused?: UnusedStatement | undefined;
   readonly workedAt?: number | undefined;
@@ -66,8 +67,9 @@ export function hasRemovedStatement({ unused, destroyed }: Retiring): boolean {
 
 /** A slow clock can date step 2 before step 1, or before the key got its first copy or successor. */
 function earliestStart(entry: Retiring): number {
-  const { encryption } = entry;
-  return Math.max(firstArrival(entry), encryption?.state === 'off' ? encryption.at : 0);
+  // Applications that only encrypt notice nothing until the public key is switched off.
+  const steps = [entry, ...(entry.publicKeys ?? [])].map(({ encryption }) => encryption);
+  return Math.max(firstArrival(entry), ...steps.map((step) => (step?.state === 'off' ? step.at : 0)));
 }
 
 function firstArrival({ arrivals }: Retiring): number {

@@ -6,7 +6,6 @@ import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import type { Rename } from '../../primitives/keys/renames.ts';
 import type { CurrentMigration } from './current-migration.ts';
 import type { NamedDevice } from './facts.ts';
-import type { Reading } from './first-reading.ts';
 import type { TrustRecord } from './trust-record.ts';
 import type { RecordedUse, UsageRecord } from './usage-record.ts';
 
@@ -15,8 +14,6 @@ export interface Project {
   readonly migrations: readonly CurrentMigration[];
   /** Reads the migrations again if their files have changed. A run can wait for days before it destroys a key. */
   refresh(): Promise<void>;
-  /** Returns those of the keys that have appeared since a statement was first read; see first-reading.ts. */
-  keysSince(reading: Reading, keys: readonly KeyRecord[]): Promise<readonly KeyRecord[]>;
   /** Returns false if this statement has first counted for other keys; see trust-record.ts. */
   readonly bindTrust: TrustRecord['bind'];
   recordWorking(sighting: Sighting): Promise<void>;
@@ -29,7 +26,6 @@ export interface Project {
 export const NO_PROJECT: Project = {
   migrations: [],
   refresh: () => Promise.resolve(),
-  keysSince: async (_reading, keys) => keys,
   bindTrust: async () => false,
   recordWorking: () => Promise.resolve(),
   recordRenames: () => Promise.resolve(),

@@ -108,6 +108,8 @@ export interface CheckResult {
   readonly statement?: string;
   /** For a replaced signing key: the statement that nobody needs its signatures. */
   readonly trustStatement?: string | undefined;
+  /** True if its public key can still encrypt on the old device, and no other key would read that data. */
+  readonly hasEncryptingPublicKey?: true | undefined;
   /** True if a logged use waits for a new text in the input `unused`. */
   readonly needsNewStatement?: true | undefined;
   /** The run of step 2 whose statement was removed from the migration. Writing it there again does not revive it. */

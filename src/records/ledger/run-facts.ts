@@ -103,6 +103,7 @@ export const consentIn = (inputs: Readonly<Record<string, unknown>>): Consent =>
   statement: statementIn(inputs),
   trust: asStatement(inputs.trust, 'trust'),
   allowedLosses: lossesIn(inputs.allow_lost),
+  withoutSuccessor: inputs.without_successor === true,
   hmacHash: readHash(inputs.hmac_hash),
 });
 

@@ -62,6 +62,8 @@ export const leftOutReason = (clauses: readonly string[]): string =>
 export const DATA_REASONS = {
   'no-statement':
     'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it',
+  'older-statement':
+    'it appeared after keyferry had first read the statement "elsewhere", so that statement does not cover it; ask its owner, and write the statement again in other words, or give the key its own in its row of the list of keys',
   'no-cut-over':
     'applications can still use it, so the statement about other data counts only after the cut-over; when they have changed to the successor, run keyferry migrate --cut-over',
   'rotated-since-cut-over':
@@ -85,7 +87,10 @@ export const lacksCutOver = (cause: KeyCause | undefined): boolean =>
 
 /** True if the statement about other data is missing, or does not count yet. */
 export const lacksStatement = (cause: KeyCause | undefined): boolean =>
-  cause?.code === 'no-statement' || cause?.code === 'no-cut-over' || cause?.code === 'rotated-since-cut-over';
+  cause?.code === 'no-statement' ||
+  cause?.code === 'older-statement' ||
+  cause?.code === 'no-cut-over' ||
+  cause?.code === 'rotated-since-cut-over';
 
 export type WarningCause =
   /** Data may be lost. Pages show such a warning as a problem. */

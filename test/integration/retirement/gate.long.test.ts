@@ -32,13 +32,13 @@ const reasonIn = async (fixture: FolderFixture, ...args: string[]) =>
 const labelsOn = async (fixture: FolderFixture, device: string) =>
   (await fixture.keys(device)).map(({ label }) => label);
 
-test('a plain deletion says how many keys exist nowhere else, and goes on', async () => {
+test('a plain deletion stops at a key that exists nowhere else, unless somebody overrides that', async () => {
   const { fixture } = await moved();
   const own = playbook(fixture, DELETE);
   expect((await fixture.keyferry('plan', own, ...HOME)).stdout).not.toContain('nowhere else');
   await fixture.replace('target', 'aes');
-  expect((await fixture.keyferry('plan', own, ...HOME)).stdout).toMatch(/1 key exists\s+nowhere else/);
-  expect(await fixture.summaryAt('own', own)).toMatchObject({ migrated: 1 });
+  expect(await reasonIn(fixture, own)).toContain('this may be its only copy');
+  expect(await fixture.summaryAt('own', own, ...OVERRIDE)).toMatchObject({ migrated: 1 });
   expect((await fixture.json('overview', ...HOME)).sentence).toBe(
     '0 of 1 key is on the target. 1 old key was destroyed.',
   );

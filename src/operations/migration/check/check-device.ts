@@ -453,7 +453,10 @@ class Check {
     for (const warning of warningsIn(verdict)) this.warnings.add(warning);
     const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
     if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(shownName(record));
-    return (statement ?? trustStatement) === undefined ? result : { ...result, statement, trustStatement };
+    const stated = (statement ?? trustStatement) === undefined ? result : { ...result, statement, trustStatement };
+    // The gate has asked for a statement if no other key reads the data of this one.
+    const isFed = statement !== undefined && (await this.#gate.hasEncryptingPublicKey(this.#options.old.role, record));
+    return isFed ? { ...stated, hasEncryptingPublicKey: true } : stated;
   }
 
   #verdictOf(gate: Gate, record: KeyRecord): Promise<Verdict> {
