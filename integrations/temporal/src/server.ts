@@ -6,6 +6,7 @@ import { EXIT, FleetError, messageOf } from './fleet-error.ts';
 const CALL_TIMEOUT_MS = 30_000;
 /** The gRPC statuses DEADLINE_EXCEEDED and UNAVAILABLE. */
 const PASSING: readonly number[] = [4, 14];
+const LOCAL_ADDRESS = /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i;
 
 export function serverSettings() {
   let settings: ReturnType<typeof loadClientConnectConfig>;
@@ -24,6 +25,14 @@ export function serverSettings() {
     throw new FleetError(
       'No Temporal server is named; nothing was changed.',
       'Set TEMPORAL_ADDRESS to HOST:PORT, or name a profile with TEMPORAL_PROFILE.',
+    );
+  const { address, tls, apiKey } = connectionOptions;
+  const hasLogin = Boolean(apiKey) || (typeof tls === 'object' && Boolean(tls?.clientCertPair));
+  // Whoever can send signals can approve a retirement, so a server that asks for no login is open to its whole network.
+  if (!hasLogin && tls !== false && !LOCAL_ADDRESS.test(address))
+    throw new FleetError(
+      `Temporal at ${address} would get no login, so others could approve steps there too; nothing was changed.`,
+      'Set TEMPORAL_API_KEY, or TEMPORAL_TLS_CLIENT_CERT_PATH and TEMPORAL_TLS_CLIENT_KEY_PATH. If only trusted people can reach the server, set TEMPORAL_TLS=false.',
     );
   return { connectionOptions, namespace };
 }

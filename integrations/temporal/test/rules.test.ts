@@ -2,9 +2,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { readFleet } from '../src/fleet-file.ts';
 import type { Standing } from '../src/protocol.ts';
+import { serverSettings } from '../src/server.ts';
 import { afterApproval, afterContinue, afterOutcome, START } from '../src/transitions.ts';
 
 const GOOD = `keyferry: 1
@@ -100,4 +101,17 @@ describe('a migration', () => {
     expect(afterOutcome(job, { call: 'retire', step: 3 }, { kind: 'finished' })).toEqual(checking);
     expect(afterOutcome(job, checking.task, { kind: 'waiting', waitingFor: ['decision'] }).state).toBe('waiting');
   });
+});
+
+test.each([
+  ['TEMPORAL_API_KEY', 'dummy'],
+  ['TEMPORAL_TLS', 'false'],
+])('a server on another host is refused without a login, and accepted with %s=%s', (name, value) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('TEMPORAL_ADDRESS', '127.0.0.2:7233');
+  expect(serverSettings).toThrow('would get no login');
+  vi.stubEnv('TEMPORAL_TLS', 'true');
+  expect(serverSettings).toThrow('would get no login');
+  vi.stubEnv(name, value);
+  expect(serverSettings().connectionOptions.address).toBe('127.0.0.2:7233');
 });

@@ -4,6 +4,7 @@
  * once.
  */
 import type { KMSClientConfig } from '@aws-sdk/client-kms';
+import { isLocalHost } from '../../primitives/encoding/local-host.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { type Input, isRepeatable, type OperationName, type Output } from './operations.ts';
 import { tracedOperation } from './traced-operation.ts';
@@ -47,6 +48,13 @@ interface SentRequest {
   readonly protocol?: string;
 }
 
+const unprotectedEndpoint = (host: string): KeyferryError =>
+  new KeyferryError(
+    'devices-invalid',
+    `Without TLS, others could replace the wrapping keys of the KMS endpoint ${host}; nothing was sent.`,
+    { hint: 'Use https:// in the setting endpoint, and in AWS_ENDPOINT_URL or the profile if they name it.' },
+  );
+
 export async function openTransport({ config, onClose, elsewhere }: ClientOptions): Promise<KmsTransport> {
   const sdk = await import('@aws-sdk/client-kms');
   // Without `cacheMiddleware`, the SDK would put its middleware together again for each call.
@@ -59,6 +67,8 @@ export async function openTransport({ config, onClose, elsewhere }: ClientOption
     client.middlewareStack.add(
       (next) => async (args) => {
         const { hostname = '', port, protocol } = args.request as SentRequest;
+        // A variable or a profile can name the endpoint too, so only the request shows it.
+        if (protocol !== 'https:' && !isLocalHost(hostname)) throw unprotectedEndpoint(hostname);
         asked = { host: port === undefined ? hostname : `${hostname}:${port}`, isEncrypted: protocol === 'https:' };
         return await next(args);
       },

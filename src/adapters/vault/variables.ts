@@ -2,7 +2,7 @@
 import { KeyferryError, type StoreContext } from '../../adapter.ts';
 
 const PREFIXES = ['VAULT_', 'BAO_'];
-const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
+const LOOPBACK = /^(localhost|127\.0\.0\.1|\[::1\])$/;
 
 /** The URL of a proxy can contain a password. */
 export const SECRET_VARIABLES = ['TOKEN', 'PROXY_ADDR'].flatMap((name) => PREFIXES.map((prefix) => prefix + name));

@@ -132,7 +132,7 @@ async function httpConnector({ name, values }: DeviceSettings): Promise<Connecto
     });
   } catch (cause) {
     if (!(cause instanceof ConnectorFailure)) throw cause;
-    throw new KeyferryError(cause.code, `${name}: ${cause.message}.`, { device: name, cause });
+    throw new KeyferryError(cause.code, `${name}: ${cause.message}.`, { device: name, hint: cause.hint, cause });
   }
 }
 

@@ -1,7 +1,7 @@
 /** How keyferry connects to the database of a journal: like psql, as far as its users can see it. */
 
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -89,6 +89,37 @@ test('a connection is encrypted as soon as the server can do that', async () => 
     expect(await runsIn(complete)).toMatchObject({ code: 0 });
   }
 });
+
+test('a server on another host gets nothing before it is verified, unless the address switches TLS off', async () => {
+  const own = await PostgresServer.start();
+  const sent: Buffer[] = [];
+  const relay = createServer((client) => {
+    const upstream = connect({ port: own.port, host: '127.0.0.1' }).on('error', () => client.destroy());
+    client.on('data', (data: Buffer) => sent.push(data)).on('error', () => upstream.destroy());
+    client.pipe(upstream).pipe(client);
+  });
+  await new Promise<void>((resolve) => relay.listen(0, '127.0.0.2', resolve));
+  onTestFinished(() => own.close().finally(() => relay.close()));
+  const { name } = await own.createDatabase();
+  const { port } = relay.address() as AddressInfo;
+  const url = `postgres://keyferry@127.0.0.2:${port}/${name}`;
+  for (const each of [url, `${url}?sslmode=allow`, `postgres://keyferry@localhost:${port}/${name}?host=127.0.0.2`])
+    expect(errorOf(await runsIn(each)).hint).toContain('sslmode=disable');
+  await own.useTls();
+  expect(errorOf(await runsIn(url)).hint).toContain('sslrootcert=FILE');
+  expect(Buffer.concat(sent).includes(name)).toBe(false);
+  expect(await runsIn(`${url}?sslmode=disable`)).toMatchObject({ code: 0 });
+  const local = `postgres://keyferry@127.0.0.1:${own.port}/${name}`;
+  expect(errorOf(await runsIn(`${local}?sslrootcert=system`)).hint).toContain('sslrootcert=FILE');
+});
+
+test.each(['sslmode=verify_full', 'sslmode=', 'sslmode=no-verify', 'sslMode=require', 'ssl=0', 'host=a&host=b'])(
+  'an address with %s is refused',
+  (parameters) => {
+    const usage = expect.objectContaining({ code: 'usage' });
+    expect(() => new Database(`postgres://me@127.0.0.1/db?${parameters}`)).toThrow(usage);
+  },
+);
 
 test('an entry is on disk when the database has confirmed it, also if the user has switched that off', async () => {
   const database = await server.createDatabase();

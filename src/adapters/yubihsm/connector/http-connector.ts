@@ -4,6 +4,7 @@
  */
 import { Agent, type ClientRequest, type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps, Agent as TlsAgent } from 'node:https';
+import { isLocalHost } from '../../../primitives/encoding/local-host.ts';
 import { LARGE_MESSAGE_BYTES } from '../wire/frame.ts';
 import {
   type Connector,
@@ -146,9 +147,15 @@ function connectorUrl(text: string): URL {
     throw new ConnectorFailure('its url cannot be the address of a connector', {
       code: 'devices-invalid',
       wasSent: false,
-      hint: 'Write it as http://HOST:PORT, for one http://127.0.0.1:12345',
+      hint: 'Write it as https://HOST:PORT, or on this computer as http://127.0.0.1:12345',
     });
   }
+  if (url.protocol === 'http:' && !isLocalHost(url.hostname))
+    throw new ConnectorFailure(`without TLS, others could record a login at ${url.host}, and guess the password`, {
+      code: 'devices-invalid',
+      wasSent: false,
+      hint: 'Use https://, and name the PEM file of its authority in the setting ca. Or forward a port of 127.0.0.1 with ssh.',
+    });
   if (!url.pathname.endsWith('/')) url.pathname += '/';
   return url;
 }

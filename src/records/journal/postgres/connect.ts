@@ -1,8 +1,7 @@
 /**
- * Connects to a PostgreSQL server like psql. Without `sslmode` in the address, the connection is encrypted if the
- * server can do that, but nobody checks who the server is (https://www.postgresql.org/docs/current/libpq-ssl.html).
+ * Connects to a PostgreSQL server. An address without `sslmode` means a server on this computer (tls-mode.ts). That
+ * connection is encrypted if the server can do it, as with psql.
  */
-import { existsSync } from 'node:fs';
 import type { Client } from 'pg';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { requiresChannelBinding, watchChannelBinding } from './channel-binding.ts';
@@ -13,8 +12,7 @@ import { addRevocationLists } from './revocation-lists.ts';
 export async function connect(url: URL, answerMs: number): Promise<Client> {
   takePassword();
   refuseGssEncryption(url);
-  const isOpen = sslModeOf(url) === undefined;
-  if (!isOpen || isSocket(url)) return await open(url, answerMs);
+  if (url.searchParams.has('sslmode')) return await open(url, answerMs);
   let hasSentPassword = false;
   try {
     return await open(url, answerMs, { rejectUnauthorized: false }, () => {
@@ -39,8 +37,6 @@ function refuseGssEncryption(url: URL): void {
   );
 }
 
-const isSocket = (url: URL): boolean => (url.searchParams.get('host') ?? '').startsWith('/');
-
 /**
  * The server has no certificate, or does not allow this user to encrypt (28000: pg_hba.conf has no line for the
  * connection).
@@ -51,23 +47,6 @@ const wantsClearText = (error: unknown): boolean =>
 /** The client gives this error no code. */
 export const lacksTls = (error: unknown): boolean =>
   error instanceof Error && error.message.includes('does not support SSL');
-
-export const sslModeOf = (url: URL): string | undefined => url.searchParams.get('sslmode') ?? process.env.PGSSLMODE;
-
-/** Adds the files that the environment names for TLS, as libpq does. The address has priority. */
-export function addTlsFiles(url: URL): void {
-  const { searchParams } = url;
-  const { PGSSLROOTCERT, PGSSLCERT, PGSSLKEY } = process.env;
-  const mode = sslModeOf(url) ?? '';
-  if (isSocket(url) || !['prefer', 'require', 'verify-ca', 'verify-full'].includes(mode)) return;
-  // Only the modes that verify the server insist on this file.
-  const hasRoots = PGSSLROOTCERT && (mode.startsWith('verify-') || existsSync(PGSSLROOTCERT));
-  if (hasRoots && !searchParams.has('sslrootcert')) searchParams.set('sslrootcert', PGSSLROOTCERT);
-  // This word stands for the usual authorities, which the client trusts without a file.
-  if (searchParams.get('sslrootcert') === 'system') searchParams.delete('sslrootcert');
-  for (const [name, file] of Object.entries({ sslcert: PGSSLCERT, sslkey: PGSSLKEY }))
-    if (file && existsSync(file) && !searchParams.has(name)) searchParams.set(name, file);
-}
 
 /**
  * PgBouncer gives all its errors the code 08P01, so only the text tells a refused login from an outage

@@ -6,8 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, QueryResult } from 'pg';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { SCHEMA_VERSION } from '../sqlite/schema.ts';
-import { addTlsFiles, connect, isRefusedLogin, lacksTls, sslModeOf } from './connect.ts';
-import { certificateAdvice, isWeakerInPsql, NO_TLS_ADVICE, withDifference } from './tls-advice.ts';
+import { connect, isRefusedLogin, lacksTls } from './connect.ts';
+import { certificateAdvice, NO_TLS_ADVICE, withDifference } from './tls-advice.ts';
+import { applyMode, givenMode } from './tls-mode.ts';
 
 /**
  * - `targets`: the serial numbers of the devices that the run changes.
@@ -124,10 +125,8 @@ export class Database {
       throw new KeyferryError('usage', 'keyferry_lease must be a number of seconds from 1 to 3600.');
     this.leaseMs = 1_000 * seconds;
     url.searchParams.delete('keyferry_lease');
-    this.#sslMode = sslModeOf(url);
-    addTlsFiles(url);
-    // The client checks certificates with these values too, but it prints a warning about its next version.
-    if (isWeakerInPsql(url.searchParams.get('sslmode') ?? '')) url.searchParams.set('sslmode', 'verify-full');
+    this.#sslMode = givenMode(url);
+    applyMode(url, this.#sslMode);
     this.#url = url;
   }
 

@@ -3,10 +3,6 @@
  * checks the authority and the host name. So it refuses some addresses that psql accepts.
  */
 
-const WEAKER_IN_PSQL = ['prefer', 'require', 'verify-ca'];
-
-export const isWeakerInPsql = (mode: string | undefined): boolean => WEAKER_IN_PSQL.includes(mode ?? '');
-
 /** `code` is that of the error from Node.js. Returns undefined for an error that is not about the certificate. */
 export function certificateAdvice(code: string, url: URL): string | undefined {
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
@@ -27,6 +23,6 @@ export const NO_TLS_ADVICE =
   'Switch on TLS in the server. To connect without TLS, write sslmode=disable into the address.';
 
 export function withDifference(advice: string, mode: string | undefined): string {
-  if (!isWeakerInPsql(mode)) return advice;
+  if (mode === undefined || mode === 'verify-full') return advice;
   return `${advice} Unlike psql, keyferry treats sslmode=${mode} as verify-full, which checks the authority and the host name.`;
 }
