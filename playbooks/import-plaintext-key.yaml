@@ -26,6 +26,7 @@ inputs:
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   id: { type: string, default: "", description: "the id of the new key in hex, for one file; by default keyferry chooses a unique one" }
   share_with: { type: string, default: "", description: "on CloudHSM: the crypto users who may use the keys, with commas between them" }
+  allow_lost: { type: string, default: "", description: "with the word name, a key may get a label that another key has" }
   after: { type: string, enum: [shred, mark, keep], default: mark, description: what happens to the file of an imported key }
 
 items:

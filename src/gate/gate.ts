@@ -37,8 +37,11 @@ import type { Question } from './questions.ts';
 import {
   canShareName,
   foreignIdWithLabel,
+  foreignLabelWithId,
   foreignPublicKey,
   hasForeignNamesake,
+  idsOfLabel,
+  type LabelOnDevice,
   type NameQuestion,
   type PublicNameQuestion,
 } from './shared-names.ts';
@@ -116,10 +119,8 @@ export class Gate {
     return (await allLabelsOn(index)).idsOf(name).has(name.id);
   }
 
-  /** True if the device of this key has a key with the same class and label, and another id. */
-  async sharesItsLabel(key: Locator): Promise<boolean> {
-    const index = this.#context.indexes.get(key.serial);
-    return index !== undefined && (await allLabelsOn(index)).idsOf(key).size > 1;
+  idsWithLabel(name: LabelOnDevice, ignored: readonly Locator[] = []): Promise<readonly string[]> {
+    return idsOfLabel(name, ignored, this.#context);
   }
 
   hasForeignNamesake(question: NameQuestion): Promise<boolean> {
@@ -128,6 +129,10 @@ export class Gate {
 
   foreignIdWithLabel(question: NameQuestion): Promise<string | undefined> {
     return foreignIdWithLabel(question, this.#context);
+  }
+
+  foreignLabelWithId(question: NameQuestion): Promise<string | undefined> {
+    return foreignLabelWithId(question, this.#context);
   }
 
   foreignPublicKey(question: PublicNameQuestion): Promise<Pick<Locator, 'id' | 'label'> | undefined> {

@@ -1,6 +1,7 @@
 /** Lists the ids of the keys that have each label on a device. A key without a label is listed under its id. */
 import { onlyCopy } from '../primitives/keys/compact-record.ts';
 import type { KeyClass, Locator } from '../primitives/keys/key-record.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
 import type { DeviceIndex } from './device-index.ts';
 
 type Name = Pick<Locator, 'class' | 'label' | 'id'>;
@@ -37,6 +38,14 @@ class LabelList {
     return found;
   }
 
+  labelsById(keyClass: KeyClass): ReadonlyMap<string, readonly string[]> {
+    const labels = new Map<string, string[]>();
+    for (const [place, ids] of this.#byClass.get(keyClass) ?? [])
+      for (const id of typeof ids === 'string' ? [ids] : ids.keys())
+        addTo(labels, id, place === `id ${id}` ? '' : place);
+    return labels;
+  }
+
   /** Maps the id of each key with the class and label of `key` to the number of such keys. */
   idsOf(key: Name): ReadonlyMap<string, number> {
     const ids = this.#byClass.get(key.class)?.get(placeOf(key)) ?? NONE;
@@ -68,6 +77,10 @@ async function knownLabels(index: DeviceIndex, classes: readonly KeyClass[]): Pr
 
 export const allLabelsOn = (index: DeviceIndex): Promise<LabelList> =>
   index.once('labels', () => knownLabels(index, KEY_CLASSES));
+
+/** Maps the id of each secret key of a token to the labels of the keys that have it. */
+export const labelsByIdOn = (index: DeviceIndex): Promise<ReadonlyMap<string, readonly string[]>> =>
+  index.once('labels by id', async () => (await allLabelsOn(index)).labelsById('secret'));
 
 export const publicLabelsOn = (index: DeviceIndex): Promise<LabelList> =>
   index.once('public labels', () => knownLabels(index, ['public']));

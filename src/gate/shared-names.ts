@@ -12,7 +12,7 @@ import type { KeyEntry } from '../records/ledger/entry.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
 import type { GateContext } from './context.ts';
 import type { DeviceIndex } from './device-index.ts';
-import { allLabelsOn, publicLabelsOn, repeatedLabelsOn } from './label-lists.ts';
+import { allLabelsOn, labelsByIdOn, publicLabelsOn, repeatedLabelsOn } from './label-lists.ts';
 import { countsAsDestroyed } from './name-owner.ts';
 import { hasOwnPublicLabel } from './public-keys.ts';
 
@@ -22,9 +22,29 @@ export interface NameQuestion {
   readonly name: Locator;
   /** False if the list of the new device may lack the key, because a plan or a run asks. */
   readonly hasArrived: boolean;
+  /** The present names of keys that earlier steps of the playbook will have renamed. */
+  readonly vacated?: readonly Locator[] | undefined;
 }
 
-export function canShareName({ settings }: BoundDevice, { label, id }: Locator): boolean {
+export type LabelOnDevice = Pick<Locator, 'serial' | 'class' | 'label'>;
+
+const isAmong = (names: readonly Locator[] | undefined, name: LabelOnDevice, id: string): boolean =>
+  names?.some((each) => nameInList(each) === nameInList({ ...name, id })) === true;
+
+/** Returns the ids of the keys with this label, except those in `ignored`. */
+export async function idsOfLabel(
+  name: LabelOnDevice,
+  ignored: readonly Locator[],
+  { indexes }: GateContext,
+): Promise<readonly string[]> {
+  const index = indexes.get(name.serial);
+  const key = { ...name, id: '' };
+  if (index === undefined || !canShareName(index.bound, key)) return [];
+  const list = await (name.class === 'public' ? publicLabelsOn(index) : allLabelsOn(index));
+  return [...list.idsOf(key).keys()].filter((id) => !isAmong(ignored, name, id));
+}
+
+export function canShareName({ settings }: BoundDevice, { label, id }: Pick<Locator, 'label' | 'id'>): boolean {
   const { isToken, allowsEqualLabels } = conventionsOf(settings);
   return (isToken === true && id !== '') || ((isToken ?? allowsEqualLabels) === true && label !== '');
 }
@@ -41,6 +61,7 @@ export async function hasForeignNamesake(question: NameQuestion, context: GateCo
   if (from === undefined || to === undefined || !canShareName(to.bound, name)) return false;
   // A device with unique ids can show one id for two kinds of object of the same class.
   if (!conventionsOf(to.bound.settings).isToken) return false;
+  if (isAmong(question.vacated, name, name.id)) return false;
   if (hasArrived && ((await idsWithLabel(to, question)).get(name.id) ?? 0) < 2) return false;
   const knows = ({ description }: BoundDevice) => description.capabilities.fingerprints;
   const methods = FINGERPRINT_METHODS.filter(
@@ -86,10 +107,27 @@ export async function foreignIdWithLabel(question: NameQuestion, context: GateCo
     };
     return [...ids.keys()].filter((id) => !isFromNamesake(id));
   });
-  return foreign.find((id) => id !== name.id);
+  return foreign.find((id) => id !== name.id && !isAmong(question.vacated, name, id));
 }
 
-export interface PublicNameQuestion {
+/**
+ * For a successor that does not exist yet. Returns the label of a secret key from elsewhere that has its id. That key
+ * may be its successor under an earlier label. A new pair needs an id of its own, and its device sees to that.
+ */
+export async function foreignLabelWithId(
+  { old, name }: NameQuestion,
+  { indexes }: GateContext,
+): Promise<string | undefined> {
+  const [from, to] = [indexes.get(old.serial), indexes.get(name.serial)];
+  if (from === undefined || to === undefined || name.class !== 'secret' || name.id === '') return undefined;
+  if (!conventionsOf(to.bound.settings).isToken) return undefined;
+  const labels = (await labelsByIdOn(to)).get(name.id) ?? [];
+  if (labels.length === 0 || labels.includes(name.label)) return undefined;
+  const onOldDevice = await allLabelsOn(from);
+  return labels.find((label) => old.id !== name.id || !onOldDevice.idsOf({ ...name, label }).has(name.id));
+}
+
+export interface PublicNameQuestion extends Pick<NameQuestion, 'vacated'> {
   /** The old private key. */
   readonly old: Locator;
   /** The serial number of the new device. */
@@ -104,7 +142,7 @@ export interface PublicNameQuestion {
  * get. The devices are asked only if their lists of names show such a label on both sides.
  */
 export async function foreignPublicKey(
-  { old, serial, label: chosen, isSuccessor }: PublicNameQuestion,
+  { old, serial, label: chosen, isSuccessor, vacated }: PublicNameQuestion,
   context: GateContext,
 ): Promise<Pick<Locator, 'id' | 'label'> | undefined> {
   const [from, to] = [context.indexes.get(old.serial), context.indexes.get(serial)];
@@ -125,12 +163,14 @@ export async function foreignPublicKey(
   if (label === undefined) return undefined;
   for (const id of idsWith(label)) {
     const key = { serial, class: 'public', type: old.type, label, id, fingerprint: null } as const;
+    if (isAmong(vacated, key, id)) continue;
     if (isSuccessor || (await hasMaterial(to.bound, key, material)) === false) return key;
   }
   return undefined;
 }
 
-const nameInList = ({ serial, class: keyClass, label, id }: Locator): string => [serial, keyClass, label, id].join('/');
+const nameInList = ({ serial, class: keyClass, label, id }: LabelOnDevice & Pick<Locator, 'id'>): string =>
+  [serial, keyClass, label, id].join('/');
 
 /** Maps the name of each recorded copy or successor to its old key on this device. */
 function originsOn(from: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, KeyEntry>> {

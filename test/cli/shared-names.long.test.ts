@@ -21,9 +21,6 @@ async function generate(fixture: MigrationFixture, device: string, label = 'mast
   await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', 'maker');
 }
 
-const moveFromOther = (fixture: MigrationFixture) =>
-  fixture.json<{ run: string }>(0, 'run', 'to-hsm', '--device', 'source=other', '-i', 'prefix=', '--yes');
-
 test('migrate blocks a key whose name is taken, until it gets a new name', async () => {
   const fixture = threeTokens();
   for (const device of ['source', 'target']) await generate(fixture, device);
@@ -35,15 +32,14 @@ test('migrate blocks a key whose name is taken, until it gets a new name', async
   expect(await fixture.labels('target')).toEqual(['master', 'master-2']);
 });
 
-test('a plain playbook moves such a key, and check reports both until one is rolled back', async () => {
+test('a single playbook blocks such a key too, and check reports one that another tool has added', async () => {
   const fixture = threeTokens();
   for (const device of ['source', 'other']) await generate(fixture, device);
   await fixture.migrate(0);
-  const { run } = await moveFromOther(fixture);
-  for (const args of [[], ['other', 'target'], ['--home', 'empty']])
+  await fixture.json(3, 'run', 'to-hsm', '--device', 'source=other', '-i', 'prefix=', '--yes');
+  await generate(fixture, 'target');
+  for (const args of [[], ['--home', 'empty']])
     expect(await screenOf(fixture, 'check', ...args)).toMatch(/^exit 5.*ANOTHER KEY there has the same label and id/);
-  await fixture.json(0, 'rollback', run, '--yes');
-  await fixture.json(0, 'check');
 });
 
 test('keys that share their name on the old device move, also one after the other', async () => {
@@ -92,7 +88,7 @@ test.each([
     /^exit 3.*already has another key with the label.*new-label/,
   );
   const playbook = isExportable ? 'to-hsm' : 'replace-keys';
-  expect(await screenOf(fixture, 'plan', playbook, '-i', 'prefix=')).toMatch(/^exit 0.*may get the wrong key/);
+  expect(await screenOf(fixture, 'plan', playbook, '-i', 'prefix=')).toMatch(/^exit 3.*may get the wrong one/);
 
   await fixture.migrate(0, '-i', 'allow_lost=name');
   expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*has the same label.*add name to the input allow_lost/);
@@ -194,10 +190,10 @@ test('a block names the old key whose successor has taken the name', async () =>
   expect(screen).not.toContain('adopt that key with');
 });
 
-test('the second name also moves after the first one is destroyed, and a single playbook only warns', async () => {
+test('the second name also moves after the first one is destroyed, and a single playbook plans the same', async () => {
   const fixture = await withSecondName('pkcs11');
-  expect(await screenOf(fixture, 'plan', 'to-hsm', '-i', 'prefix=billing')).toMatch(
-    /^exit 0.*only under the name of another key/,
+  expect(await screenOf(fixture, 'plan', 'to-hsm', '-i', 'prefix=billing', '--items')).toMatch(
+    /^exit 0.*a copy of its own/,
   );
   for (const step of [1, 2]) await fixture.retire(0, step, '--wave', '1');
   await fixture.retire(4, 3, '--wave', '1', '--skip-wait', '-i', 'elsewhere=none, says Anna');
@@ -282,7 +278,6 @@ test('the verdict, the mapping and the text for approvers have the present label
 
 test('the copy of one name of a key is not taken for the renamed copy of its second name', async () => {
   const fixture = await withSecondName('pkcs11');
-  await fixture.json(0, 'run', 'to-hsm', '-i', 'prefix=billing', '--yes');
   const notes = [await screenOf(fixture, 'check')];
   await fixture.migrate(0, '--wave', '2');
   await inHsm(stateOf(fixture, 'target'), async ({ module, session }) => {

@@ -18,7 +18,7 @@ import {
   whyOneWay,
   withChange,
 } from '../../primitives/keys/attribute-change.ts';
-import { isKeyRef, type KeyRecord, type KeyRef, locatorName } from '../../primitives/keys/key-record.ts';
+import { isKeyRef, type KeyRecord, type KeyRef, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import type { PlannedChange, PreviewedCall } from '../forecast/predict-call.ts';
 import { producerIn } from './own-keys.ts';
 import type { SideLoss } from './side-losses.ts';
@@ -44,6 +44,8 @@ interface Changed extends AttributeChange {
   readonly step: Step;
   /** The value before the run. Undefined if the plan cannot know it. */
   readonly original: AttributeValue | undefined;
+  /** Undefined for a key that the run creates. */
+  readonly locator: Locator | undefined;
 }
 
 type Arguments = Readonly<Record<string, unknown>>;
@@ -118,7 +120,16 @@ export class ChangedKeys {
     if (identity === undefined) return;
     const record = await this.#recordOf(step, args.key);
     const original = originalIn(args) ?? (record && valueIn(record, change.name));
-    this.#changes.set(identity, [...(this.#changes.get(identity) ?? []), { ...change, step, original }]);
+    const locator = isKeyRef(args.key) ? args.key.locator : undefined;
+    this.#changes.set(identity, [...(this.#changes.get(identity) ?? []), { ...change, step, original, locator }]);
+  }
+
+  /** Returns the present names of the keys that will have another label by this step. */
+  vacatedNames(): readonly Locator[] {
+    return [...this.#changes.values()].flatMap((changes) => {
+      const last = changes.findLast(({ name }) => name === 'label');
+      return last?.locator === undefined || last.original === last.value ? [] : [last.locator];
+    });
   }
 
   #changesOf(template: Template | undefined, key: unknown): readonly Changed[] {

@@ -1,25 +1,26 @@
-/**
- * Asks the gate, before a key moves, whether its name will lead to it. A migration blocks a key or copies it again. A
- * single playbook only warns, because scripts rely on what it does.
- */
+/** Asks the gate, before a key moves, whether its name will lead to it. If not, the key is blocked or copied again. */
 import { carriesKeys } from '../../device/abilities.ts';
+import { setsAttribute } from '../../device/action-spec.ts';
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import type { Gate } from '../../gate/gate.ts';
+import type { LabelOnDevice, NameQuestion } from '../../gate/shared-names.ts';
 import type { Step } from '../../playbook/model.ts';
 import { failureOfKey } from '../../primitives/errors/key-failure.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
+import { changeIn } from '../../primitives/keys/attribute-change.ts';
 import { isKeyRef, type Locator, labelHex, labelText, renamed } from '../../primitives/keys/key-record.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import { factOf } from '../steps/gated-steps.ts';
+import { isKept } from '../steps/routes.ts';
 import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
 import { cannotCompare } from './unproven-keys.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
 type Findings = readonly Finding[];
 
-type NameContext = Pick<PreviewContext, 'gate' | 'migration' | 'playbook' | 'devices' | 'warnings'>;
+type NameContext = Pick<PreviewContext, 'gate' | 'migration' | 'playbook' | 'devices'>;
 
 interface Previewed {
   readonly drafts: readonly Draft[];
@@ -32,9 +33,6 @@ function servingDevice(step: Step, context: NameContext): BoundDevice | undefine
   const holder = context.devices.get(step.target);
   return holder === undefined || carriesKeys(holder.device) || isEscrow(context) ? undefined : holder;
 }
-
-const NAMELESS_COPY_WARNING =
-  'some keys are on the target only under the name of another key, and this run does not copy them again; migrate would give each name a copy';
 
 export const isRenamedCopy = ({ level, outputs }: Finding): boolean => level === 'duplicate' && outputs === undefined;
 
@@ -55,7 +53,6 @@ export async function withOwnCopies(
   const isCopying = factOf(step, playbook) === 'copy' && playbook.over?.kind === 'keys';
   if (!isCopying || gate === undefined || holder === undefined || salt === null) return findings;
 
-  const isCopiedAgain = context.migration !== undefined || context.isSurvey === true;
   const result = [...findings];
   const suspects = [...drafts.entries()].filter(([at]) => findings[at]?.some(isRenamedCopy));
   const answers = await inParallel(suspects, keysAtOnce(devices.values()), async ([at, draft]) => {
@@ -65,17 +62,12 @@ export async function withOwnCopies(
       const isNameless = await gate.isOnlyUnderOtherName(like.device, draft.record, holder.role);
       return isNameless ? [{ at, draft, call: forOwnCopy(calls[at] ?? {}) }] : [];
     } catch (error) {
-      const reason = cannotCompare(failureOfKey(error));
-      result[at] = isCopiedAgain ? [{ level: 'block', reason }] : [...(result[at] ?? []), { level: 'note', reason }];
+      result[at] = [{ level: 'block', reason: cannotCompare(failureOfKey(error)) }];
       return [];
     }
   });
   const nameless = answers.flat();
   if (nameless.length === 0) return result;
-  if (!isCopiedAgain) {
-    context.warnings?.add(NAMELESS_COPY_WARNING);
-    return result;
-  }
 
   const [ownCalls, ownDrafts] = [nameless.map(({ call }) => call), nameless.map(({ draft }) => draft)];
   const own = await previewCalls(step, ownCalls, ownDrafts, context);
@@ -84,62 +76,107 @@ export async function withOwnCopies(
   return result;
 }
 
-const RENAME = 'rename that key, or give this one another name with';
-const TAKEN_LABEL_WARNING =
-  'other keys on the target have the labels of keys that this run creates, so applications that search by label may get the wrong key; --items names them';
+const RENAME = 'rename that key, or give this one another name';
+const TAKEN_ID =
+  'if that is its successor, give the old key that label again; otherwise choose another id with the column new-id in a list of keys';
 
-/** Reports a key from elsewhere that has the name which the copy or successor will get. */
+type NamedDraft = Pick<Draft, 'record' | 'there' | 'scope' | 'changedKeys'>;
+
+interface Call {
+  readonly args: Arguments;
+  readonly findings: Findings;
+}
+
+/** Reports a key from elsewhere that has the name which the step gives to a key. */
 export async function takenNameFindings(
   step: Step,
-  draft: Pick<Draft, 'record' | 'there' | 'scope'>,
-  { args, findings }: { readonly args: Arguments; readonly findings: Findings },
+  draft: NamedDraft,
+  { args, findings }: Call,
   context: NameContext,
 ): Promise<Findings> {
-  const { gate, migration, playbook, devices } = context;
-  const [fact, { record }] = [factOf(step, playbook), draft];
-  if (record === null || gate === undefined || (fact !== 'copy' && fact !== 'successor')) return [];
+  const { gate, playbook, devices } = context;
+  if (gate === undefined) return [];
+  const { record } = draft;
+  const fact = factOf(step, playbook);
   const device = devices.get(step.target)?.settings.name;
+  const vacated = draft.changedKeys?.vacatedNames() ?? [];
   const shared = findings.find(({ sharedName }) => sharedName !== undefined)?.sharedName;
-  const isShared = shared !== undefined && fact === 'copy' && migration !== undefined;
-  if (isShared && (await gate.hasForeignNamesake({ old: record.locator, name: shared, hasArrived: false }))) {
-    const fact = `${device} already has a key with this label and id that is not known to be its copy`;
-    const way = `${RENAME} the columns new-label and new-id in a list of keys`;
-    return [{ level: 'block', reason: `${fact}, and applications could not tell the two apart; ${way}` }];
+  if (record !== null && shared !== undefined && fact === 'copy') {
+    const question = { old: record.locator, name: shared, hasArrived: false, vacated };
+    if (await gate.hasForeignNamesake(question)) {
+      const fault = `${device} already has a key with this label and id that is not known to be its copy`;
+      const way = `${RENAME} with the columns new-label and new-id in a list of keys`;
+      return [{ level: 'block', reason: `${fault}, and applications could not tell the two apart; ${way}` }];
+    }
   }
 
   const holder = servingDevice(step, context);
-  const isNew = draft.there === null && findings.every(({ level }) => level !== 'duplicate');
-  const name = holder && isNew ? arrivingName(args, holder) : undefined;
-  const rival = name && (await rivalOf(gate, { old: record.locator, name, args, isSuccessor: fact === 'successor' }));
-  if (rival === undefined) return [];
-  const fault = `${device} already has ${rival}, so applications that search by label may get the wrong one`;
-  if (lossesIn(draft.scope.inputs.allow_lost).includes(NAME_LOSS) || gate.hasConsent(record, NAME_LOSS))
-    return [{ level: 'note', reason: fault }];
-  if (migration === undefined) {
-    context.warnings?.add(TAKEN_LABEL_WARNING);
-    return [{ level: 'note', reason: fault }];
+  if (holder === undefined || findings.some(({ level }) => level === 'duplicate')) return [];
+  const isArrival = record !== null && (fact === 'copy' || fact === 'successor');
+  const name = isArrival && draft.there === null ? arrivingName(args, holder) : undefined;
+  const asksForId = fact === 'successor' && !findings.some(({ isNameTaken }) => isNameTaken);
+  const owner =
+    record && name && asksForId && (await gate.foreignLabelWithId({ old: record.locator, name, hasArrived: false }));
+  if (name !== undefined && typeof owner === 'string') {
+    const fault = `id ${name.id} on ${device} belongs to another key ${withLabel(owner, '')}`;
+    return [{ level: 'block', reason: `${fault}; ${TAKEN_ID}`, isNameTaken: true }];
   }
-  const consent = `if all applications search by id, add ${NAME_LOSS} to the input allow_lost`;
-  return [{ level: 'block', reason: `${fault}; ${RENAME} the column new-label in a list of keys; ${consent}` }];
+  const rival = isArrival
+    ? name && (await rivalOf(gate, { old: record.locator, name, vacated, args, isSuccessor: fact === 'successor' }))
+    : isKept(step, playbook) && (await ownerOfLabel(gate, givenLabel(step, args, holder), vacated));
+  if (!rival) return [];
+  const fault = `${device} already has ${rival}, so applications that search by label may get the wrong one`;
+  const allowed = [draft.scope.inputs.allow_lost, args['allow-lost']].flatMap(lossesIn);
+  if (allowed.includes(NAME_LOSS) || (record !== null && gate.hasConsent(record, NAME_LOSS)))
+    return [{ level: 'note', reason: fault }];
+  const way = isArrival ? `${RENAME} with the column new-label in a list of keys` : RENAME;
+  const missing = Object.hasOwn(playbook.inputs, 'allow_lost') ? '' : ', which the playbook must declare';
+  const consent = `if all applications search by id, add ${NAME_LOSS} to the input allow_lost${missing}`;
+  return [{ level: 'block', reason: `${fault}; ${way}; ${consent}` }];
 }
 
-interface Arriving {
-  readonly old: Locator;
-  readonly name: Locator;
+const withLabel = (label: string, id: string): string => `with the label "${labelText(label)}"${id && ` (id ${id})`}`;
+
+/** Returns the label that a step gives to a renamed key, or to a new key that has no old key. */
+function givenLabel(step: Step, args: Arguments, { description }: BoundDevice): LabelOnDevice | undefined {
+  const { spec } = step;
+  if (setsAttribute(spec)) {
+    const { key } = args;
+    const change = changeIn(args);
+    if (!isKeyRef(key) || change?.name !== 'label') return undefined;
+    const label = labelHex(String(change.value));
+    return label === key.locator.label ? undefined : { ...key.locator, label };
+  }
+  const keys = Object.values(spec.outputs).filter(({ type }) => type === 'key');
+  const isSecret = spec.effect === 'create' && keys.length > 0 && args['public-key'] === undefined;
+  // The step that generates new material for a KMS key finds its own earlier key by the label.
+  if (!isSecret || spec.role?.kind === 'renew' || typeof args.label !== 'string') return undefined;
+  return { serial: description.serial, class: keys.length > 1 ? 'private' : 'secret', label: labelHex(args.label) };
+}
+
+async function ownerOfLabel(
+  gate: Gate,
+  name: LabelOnDevice | undefined,
+  vacated: readonly Locator[],
+): Promise<string | undefined> {
+  const [id] = name === undefined ? [] : await gate.idsWithLabel(name, vacated);
+  return name === undefined || id === undefined ? undefined : `another key ${withLabel(name.label, id)}`;
+}
+
+interface Arriving extends Omit<NameQuestion, 'hasArrived'> {
   readonly args: Arguments;
   readonly isSuccessor: boolean;
 }
 
 /** Describes the key that has the label of the new key, or that of its public key. */
-async function rivalOf(gate: Gate, { old, name, args: { like }, isSuccessor }: Arriving): Promise<string | undefined> {
-  const withLabel = (label: string, id: string): string => `with the label "${labelText(label)}"${id && ` (id ${id})`}`;
-  const id = await gate.foreignIdWithLabel({ old, name, hasArrived: false });
+async function rivalOf(gate: Gate, { old, name, vacated, args, isSuccessor }: Arriving): Promise<string | undefined> {
+  const id = await gate.foreignIdWithLabel({ old, name, hasArrived: false, vacated });
   if (id !== undefined) return `another key ${withLabel(name.label, id)}`;
   // A new label is for both halves, unless the new name has one for the public key.
-  const { newName = {} } = isKeyRef(like) ? like : {};
+  const { newName = {} } = isKeyRef(args.like) ? args.like : {};
   const chosen = newName.publicLabel ?? newName.label;
   const label = chosen === undefined ? undefined : labelHex(chosen);
-  const other = await gate.foreignPublicKey({ old, serial: name.serial, label, isSuccessor });
+  const other = await gate.foreignPublicKey({ old, serial: name.serial, label, isSuccessor, vacated });
   return other && `another public key ${withLabel(other.label, other.id)}`;
 }
 

@@ -78,12 +78,12 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
   };
 }
 
-/** In a migration, blocks each key to which the list gives a label that a key with another old label will have too. */
+/** Blocks each key to which the list gives a label that a key with another old label will have too. */
 export function withDistinctNames(candidates: readonly Candidate[], context: PreviewContext): readonly Candidate[] {
-  const { migration, playbook, planScope } = context;
+  const { playbook, planScope } = context;
   const isRenamed = ({ source }: Candidate): boolean => source.kind === 'key' && source.newName !== undefined;
   const isCopying = playbook.each.some(({ spec }) => spec.establishes === 'copy');
-  if (migration === undefined || !isCopying || !candidates.some(isRenamed)) return candidates;
+  if (!isCopying || !candidates.some(isRenamed)) return candidates;
   const clashing = (nameOf: (name: Locator) => string | null): ReadonlySet<Candidate> => {
     const groups = groupBy(candidates, (each) => nameOfItem(each, 'new', nameOf));
     const oldNames = (group: readonly Candidate[]) => new Set(group.map((each) => nameOfItem(each, 'old', nameOf)));

@@ -4,14 +4,20 @@
  */
 import { inOrder } from '../../device/in-parallel.ts';
 import { changeInWords } from '../../primitives/keys/attribute-change.ts';
-import { labelText, locatorDigest, shownName } from '../../primitives/keys/key-record.ts';
+import { type Locator, labelText, locatorDigest, locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
-import type { StoredItem } from '../../records/journal/journal.ts';
+import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { hasKeptItsCopy } from '../../records/ledger/run-facts.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { Suspension } from '../calls/suspension.ts';
-import type { ChangedKey } from '../step/attribute-history.ts';
-import { judgeRestoration, type Restoration, restoreAttributes } from '../step/restore-attributes.ts';
+import { type ChangedKey, presentName } from '../step/attribute-history.ts';
+import {
+  type HarmlessNames,
+  judgeRestoration,
+  type Restoration,
+  type RollbackTerms,
+  restoreAttributes,
+} from '../step/restore-attributes.ts';
 import type { UndoRun } from '../step/undo.ts';
 import type { RollbackItem } from './rollback-judgement.ts';
 
@@ -20,14 +26,41 @@ type RestoringRun = UndoRun & { readonly concurrency: number; readonly stop: Sto
 /** The journal only grows, so a position stands for the same key in every process. The index -1 is the canary's. */
 const indexOf = (position: number): number => -2 - position;
 
+export const hasRenamed = (keys: readonly ChangedKey[]): boolean =>
+  keys.some(({ attributes }) => attributes.some(({ name }) => name === 'label'));
+
+/** `isUndone` says whether the rollback covers the item or the key with this index. */
+export async function harmlessNames(
+  { journal }: RestoringRun,
+  keys: readonly ChangedKey[],
+  ownKeys: ReadonlyMap<string, ChangedKey>,
+  isUndone: (index: number) => boolean,
+): Promise<HarmlessNames> {
+  const names = new Map<string, Locator[]>();
+  if (!hasRenamed(keys)) return names;
+  const add = (key: Locator): void => addTo(names, key.label, key);
+  for (const [position, changed] of keys.entries()) {
+    add(changed.names[0]);
+    if (isUndone(indexOf(position))) add(presentName(changed));
+  }
+  for await (const stored of journal.items()) {
+    const { source, index } = stored.item;
+    if (source.kind === 'key') add(source.record.locator);
+    const copy = isUndone(index) ? targetKeyOf(stored)?.locator : undefined;
+    const changed = copy && ownKeys.get(locatorName(copy));
+    if (copy !== undefined) add(changed === undefined ? copy : presentName(changed));
+  }
+  return names;
+}
+
 /** Only reads. A key has two rows if some of its attributes are restored and others stay. */
 export function planRestorations(
   run: RestoringRun,
   keys: readonly ChangedKey[],
-  override: string | undefined,
+  terms: RollbackTerms,
 ): AsyncIterable<{ readonly restoration: Restoration; readonly rows: readonly RollbackItem[] }> {
   return inOrder(keys.entries(), run.concurrency, async ([position, changed]) => {
-    const restoration = await judgeRestoration(run, changed, override !== undefined);
+    const restoration = await judgeRestoration(run, changed, terms);
     const [locator] = changed.names;
     const label = labelText(locator.label) ?? locator.label;
     const name = label === '' ? shownName({ locator }) : undefined;
@@ -47,12 +80,12 @@ export function planRestorations(
 export async function restoreAgreed(
   run: RestoringRun,
   keys: readonly ChangedKey[],
-  { agreedItems, override }: { readonly agreedItems: ReadonlySet<number>; readonly override?: string | undefined },
+  { agreedItems, ...terms }: RollbackTerms & { readonly agreedItems: ReadonlySet<number> },
 ): Promise<ReadonlyMap<number | null, readonly string[]>> {
   const problems = new Map<number | null, string[]>();
   const restore = async ([position, changed]: [number, ChangedKey]): Promise<void> => {
     if (run.stop.isInterrupted) return;
-    const judged = await judgeRestoration(run, changed, override !== undefined);
+    const judged = await judgeRestoration(run, changed, terms);
     const isAgreed = agreedItems.has(indexOf(position));
     const isClean = await restoreAttributes(run, isAgreed ? judged : { ...judged, changes: [] });
     const isRestored = isClean && (isAgreed || judged.changes.length === 0);

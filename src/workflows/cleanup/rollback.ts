@@ -20,7 +20,7 @@ import { Suspension } from '../calls/suspension.ts';
 import { type ChangedKey, changedKeysOf } from '../step/attribute-history.ts';
 import type { Restoration } from '../step/restore-attributes.ts';
 import { type UndoRun, undoAll } from '../step/undo.ts';
-import { endChangedItem, planRestorations, restoreAgreed } from './rollback-attributes.ts';
+import { endChangedItem, harmlessNames, hasRenamed, planRestorations, restoreAgreed } from './rollback-attributes.ts';
 import { type JudgedRun, type JudgeOptions, judgeItem, objectsOf, type RollbackItem } from './rollback-judgement.ts';
 
 interface RollbackRun extends JudgedRun, UndoRun {
@@ -36,19 +36,34 @@ export async function* planRollback(run: RollbackRun, override: string | undefin
   const prepared = preparedOutputs(run);
   yield* resultsOfPrepare(run, prepared);
   try {
-    const { existingKeys, ownKeys } = await keysOf(run);
-    const restorations = new Map<string, Restoration>();
-    for await (const { restoration, rows } of planRestorations(run, existingKeys, override)) {
-      restorations.set(locatorName(restoration.changed.names[0]), restoration);
-      yield* rows;
-    }
-    const options = { prepared, isPlan: true, override, ownKeys, restorations };
-    for await (const judged of eachItem(run, (stored) => judgeItem(run, stored, options)))
-      if (judged !== null) yield judged.item;
+    const keys = await keysOf(run);
+    const options = { prepared, override, ...keys };
+    // A key can get its label back if the key that has it goes. A first pass finds out which keys do.
+    const undone = new Set<number | null>();
+    if (hasRenamed(keys.existingKeys))
+      for await (const { index, stays } of plannedRows(run, options, () => true)) if (stays === null) undone.add(index);
+    yield* plannedRows(run, options, (index) => undone.has(index));
   } catch (error) {
     // No state machine runs yet that could pause, so the command ends with the error itself.
     throw error instanceof Suspension ? (error.error ?? error) : error;
   }
+}
+
+async function* plannedRows(
+  run: RollbackRun,
+  { existingKeys, ...options }: Omit<JudgeOptions, 'isPlan'> & { readonly existingKeys: readonly ChangedKey[] },
+  isUndone: (index: number) => boolean,
+): AsyncIterable<RollbackItem> {
+  const harmless = await harmlessNames(run, existingKeys, options.ownKeys, isUndone);
+  const terms = { harmless, isOverridden: options.override !== undefined };
+  const restorations = new Map<string, Restoration>();
+  for await (const { restoration, rows } of planRestorations(run, existingKeys, terms)) {
+    restorations.set(locatorName(restoration.changed.names[0]), restoration);
+    yield* rows;
+  }
+  const judging = { ...options, isPlan: true, restorations };
+  for await (const judged of eachItem(run, (stored) => judgeItem(run, stored, judging)))
+    if (judged !== null) yield judged.item;
 }
 
 /**
@@ -72,7 +87,9 @@ export async function rollBack(run: RollbackRun): Promise<void> {
   const { agreedItems, override } = recordedScope(run.journal);
   const prepared = preparedOutputs(run);
   const { existingKeys, ownKeys } = await keysOf(run);
-  const changedItems = await restoreAgreed(run, existingKeys, { agreedItems, override });
+  const harmless = await harmlessNames(run, existingKeys, ownKeys, (index) => agreedItems.has(index));
+  const terms = { agreedItems, harmless, isOverridden: override !== undefined };
+  const changedItems = await restoreAgreed(run, existingKeys, terms);
   const options = { prepared, override, isPlan: false, ownKeys };
   const undo = async (stored: StoredItem): Promise<void> => {
     const { index } = stored.item;

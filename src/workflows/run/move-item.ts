@@ -106,27 +106,31 @@ function possibleFileSteps(playbook: Playbook, { values }: SequenceContext): rea
   return fileStepsOf(playbook, (step) => whyItemIsLeftOut([step], playbook, values) !== null).map(({ id }) => id);
 }
 
+const RETRY_HINT = 'Rename the other key and retry the run, or make a new plan with another name or the consent.';
+
 /**
  * Treats an item as a cancel would, if its migration no longer wants it, or another key has taken its name. Returns
  * null if the item is to be finished.
  */
 async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['steps']): Promise<ItemEnd | null> {
   const migration = await run.options.currentMigration?.();
-  if (migration === undefined) return null;
-  const edit = whyNotMigrated(run, item, migration);
-  // In a retry, the key with the name can be a faulty copy of this run, which the steps report.
-  if (edit === null && (!run.isResumed || run.isHelper || run.generation > 1)) return null;
-  const earlierCalls = await readEarlierCalls(run, { item: item.index, steps: run.playbook.each, scopes: ['each'] });
-  const why = edit ?? (await whyNameIsTaken(run, item, { prepared, earlierCalls }));
+  const edit = migration === undefined ? null : whyNotMigrated(run, item, migration);
+  const why = edit ?? (run.isResumed ? await whyNameIsTaken(run, item, prepared) : null);
   if (why === null) return null;
+  // The ledger of another machine may lack the runs that explain the name.
+  if (edit === null && run.isHelper) return { state: 'pending', error: null, reason: why, isUntouched: true };
+  const earlierCalls = await readEarlierCalls(run, { item: item.index, steps: run.playbook.each, scopes: ['each'] });
   const end = earlierCalls.size === 0 ? 'undone' : await undoItem(run, item, prepared);
   if (end === 'arrived') {
     run.observer.notice(`${itemName(item)} had arrived before the edit, so the run finishes it, although ${why}`);
     await run.journal.flush();
     return null;
   }
-  const state = end === 'undone' ? 'skipped' : 'needs-attention';
+  // Only `migrate` makes a new plan for a skipped key.
+  const isFailure = edit === null && (migration === undefined || run.generation > 1);
+  const state = end !== 'undone' ? 'needs-attention' : isFailure ? 'failed' : 'skipped';
   const reason = end === 'undone' ? why : `${why}, but the run had begun it: ${end.problem}`;
+  const error = isFailure ? new KeyferryError('key-stale', reason, { hint: RETRY_HINT }) : null;
   run.observer.notice(`${itemName(item)} stays: ${reason}`);
   await run.journal.append({
     kind: 'item',
@@ -135,9 +139,9 @@ async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['
     reason,
     target: null,
     verification: null,
-    error: null,
+    error: error?.toRecord() ?? null,
   });
-  return { state, error: null };
+  return isFailure ? { state, error, isUntouched: true } : { state, error };
 }
 
 interface SequenceEnd {

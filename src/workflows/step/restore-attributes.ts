@@ -5,6 +5,7 @@
 
 import { materialOf, oldKeyHas, readIfThere, refOn } from '../../device/proof/material.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import {
   type AttributeChange,
   changeInWords,
@@ -47,8 +48,23 @@ export interface Restoration {
   readonly overridden: readonly string[];
 }
 
-/** Only reads. `isOverridden`: the operator restores uses in spite of a retirement. */
-export async function judgeRestoration(run: GatedRun, changed: ChangedKey, isOverridden = false): Promise<Restoration> {
+export interface RollbackTerms {
+  /** True if the operator restores uses in spite of a retirement, and labels although other keys have them. */
+  readonly isOverridden: boolean;
+  /** The keys that may have an earlier label: they had it before the run too, or the rollback takes it from them. */
+  readonly harmless: HarmlessNames;
+}
+
+/** Maps a label, in hex, to keys. */
+export type HarmlessNames = ReadonlyMap<string, readonly Locator[]>;
+
+/** Only reads. `rollback` is absent if a failed item is undone, which also deletes the keys that it has created. */
+export async function judgeRestoration(
+  run: GatedRun,
+  changed: ChangedKey,
+  rollback?: RollbackTerms,
+): Promise<Restoration> {
+  const { isOverridden = false } = rollback ?? {};
   const nothing = { changed, key: null, changes: [], stays: [], overridden: [] };
   const attributes = changed.attributes.filter(({ before, after }) => before !== after);
   if (attributes.length === 0) return nothing;
@@ -63,9 +79,12 @@ export async function judgeRestoration(run: GatedRun, changed: ChangedKey, isOve
       const { name, before } = history;
       if (before !== undefined && valueIn(record, name) === before) continue;
       const obstacle = whyNotRestorable(history, record) ?? (await whyNameIsTaken(run, changed, history));
-      const retirement = obstacle === null ? whyRetired(run, changed, history) : null;
-      if (retirement !== null && isOverridden) overridden.push(retirement);
-      const reason = obstacle ?? (isOverridden ? null : retirement);
+      const objection =
+        obstacle === null
+          ? (whyRetired(run, changed, history) ?? (await whyLabelIsTaken(run, changed, history, rollback)))
+          : null;
+      if (objection !== null && isOverridden) overridden.push(objection);
+      const reason = obstacle ?? (isOverridden ? null : objection);
       if (reason !== null || before === undefined) stays.push(`${name} stays as it is, because ${reason}`);
       else changes.push({ name, value: before, history });
     }
@@ -119,6 +138,19 @@ async function whyNameIsTaken(run: GatedRun, changed: ChangedKey, history: Attri
   const namesake = await readIfThere(bound, refOn(bound, name));
   const isTaken = namesake !== null && locatorName(namesake.locator) === locatorName(name);
   return isTaken ? 'another key has its earlier name now' : null;
+}
+
+async function whyLabelIsTaken(
+  { gate, plan }: GatedRun,
+  { names: [first] }: ChangedKey,
+  { name }: AttributeHistory,
+  rollback: RollbackTerms | undefined,
+): Promise<string | null> {
+  if (name !== 'label' || rollback === undefined || lossesIn(plan.inputs.allow_lost).includes(NAME_LOSS)) return null;
+  const [id] = await gate.idsWithLabel(first, rollback.harmless.get(first.label));
+  if (id === undefined) return null;
+  const way = 'rename that key first, or use --override if all applications search by id';
+  return `another key${id && ` (id ${id})`} has its earlier label, so applications may get the wrong one; ${way}`;
 }
 
 /** A retirement relies on the uses that it has found off, and the ledger knows the retired key by its name. */

@@ -1,9 +1,10 @@
 /**
  * A run can wait for days, for signatures or after a crash. Meanwhile, an application may create a key on the new
- * device under the name that a copy or successor is to get. So a resumed run of a migration repeats the question of
- * its plan.
+ * device under the name that a copy or successor is to get. So a resumed run and a retry repeat the question of
+ * the plan.
  */
 
+import { setsAttribute } from '../../device/action-spec.ts';
 import { factOf } from '../../plan/steps/gated-steps.ts';
 import { mayRun, previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { arrivingName, forOwnCopy, isRenamedCopy, takenNameFindings } from '../../plan/target/name-findings.ts';
@@ -13,30 +14,28 @@ import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import { namedSuccessorIn } from '../../records/plans/key-list.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
+import type { RunBasis } from '../calls/run-basis.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { type ItemRun, itemContext } from './item-context.ts';
 import type { GatedRun } from './pass-gate.ts';
 
-interface Progress {
-  /** The outputs of the `prepare` block. */
-  readonly prepared: Scope['steps'];
-  /** The steps that an earlier process has begun for the item. */
-  readonly earlierCalls: { has(step: string): boolean };
-}
+type NamingRun = GatedRun & ItemRun & Pick<RunBasis, 'journal'>;
 
-/** Returns why a new plan would block the name of this item, or null. */
-export async function whyNameIsTaken(
-  run: GatedRun & ItemRun,
-  item: PlanItem,
-  { prepared, earlierCalls }: Progress,
-): Promise<string | null> {
+/** Returns why a new plan would block the name of this item, or null. `prepared` has the outputs of that block. */
+export async function whyNameIsTaken(run: NamingRun, item: PlanItem, prepared: Scope['steps']): Promise<string | null> {
   const { source } = item;
+  const { playbook } = run;
   if (source.kind !== 'key' || item.action !== 'move' || namedSuccessorIn(source) !== undefined) return null;
-  const steps = run.playbook.each.filter((step) => ['copy', 'successor'].includes(factOf(step, run.playbook) ?? ''));
-  // The key with the name may be the one that this run has created.
-  if (steps.some(({ id }) => earlierCalls.has(id))) return null;
+  const steps = playbook.each.filter((step) => ['copy', 'successor'].includes(factOf(step, playbook) ?? ''));
+  if (steps.length === 0 || mayHaveCreated(run, item, steps)) return null;
   const { values } = itemContext(run, item, { prepared });
+  // The key with the name may be one that the steps of this item will rename first.
+  const freesLabel = (step: Step): boolean =>
+    setsAttribute(step.spec) &&
+    steps.some((later) => later.target === step.target && playbook.each.indexOf(later) > playbook.each.indexOf(step)) &&
+    previewArguments(step, values).name === 'label';
   try {
+    if (playbook.each.some(freesLabel)) return null;
     for (const step of steps.filter((each) => mayRun(each, values))) {
       const reason = await withRetry(run.clock, () => whyBlocked(run, step, source.record, values));
       if (reason !== null) return reason;
@@ -49,6 +48,19 @@ export async function whyNameIsTaken(
   return null;
 }
 
+/** True if a key that this run has created for the item, in any generation, may still exist. */
+function mayHaveCreated({ journal }: NamingRun, { index }: PlanItem, steps: readonly Step[]): boolean {
+  const begun = new Set<string>();
+  for (const { entry } of journal.entries({ kinds: ['intent', 'outcome'], scopes: ['each', 'undo'], item: index })) {
+    if (entry.kind !== 'intent' && entry.kind !== 'outcome') continue;
+    const [id = ''] = entry.call.step.split('.');
+    const isUndo = entry.call.scope === 'undo';
+    if (entry.kind === 'outcome' && entry.result === (isUndo ? 'applied' : 'not-applied')) begun.delete(id);
+    else if (!isUndo) begun.add(id);
+  }
+  return steps.some(({ id }) => begun.has(id));
+}
+
 async function whyBlocked(run: GatedRun, step: Step, record: KeyRecord, scope: Scope): Promise<string | null> {
   const { gate, devices, playbook, plan, salt } = run;
   const [holder, args] = [devices.get(step.target), previewArguments(step, scope)];
@@ -59,11 +71,12 @@ async function whyBlocked(run: GatedRun, step: Step, record: KeyRecord, scope: S
   // The lists of names are read once for all keys, but a preview costs calls for each.
   const question = { old: record.locator, name, hasArrived: false };
   const isShared = (await gate.isNameInUse(name)) && (await gate.hasForeignNamesake(question));
-  if (!isShared) {
+  const isIdTaken = factOf(step, playbook) === 'successor' && (await gate.foreignLabelWithId(question)) !== undefined;
+  if (!isShared && !isIdTaken) {
     if ((await gate.foreignIdWithLabel(question)) === undefined) return null;
     // A run has no facts about its own work, so the copy of another key with this label would look foreign if it has
     // a new id. The check at the end tells the two apart.
-    if (await gate.sharesItsLabel(record.locator)) return null;
+    if ((await gate.idsWithLabel(record.locator)).length > 1) return null;
   }
 
   const [first = []] = await holder.device.preview(step.action, [args], salt);

@@ -6,7 +6,7 @@
  */
 
 import type { Finding } from '../../../../device/adapter.ts';
-import { block, done, note } from '../../../../device/kit/action.ts';
+import { block, done } from '../../../../device/kit/action.ts';
 import { GENERATE_SUCCESSOR } from '../../../../device/kit/successor-contract.ts';
 import {
   kindOf,
@@ -110,16 +110,16 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
     return [namesakeFinding(token.name, facts, successor, { key: token.ref(name) })];
   }
   const [other] = inPlace;
+  // On other tokens, src/plan/target/name-findings.ts decides whether two keys may share an id.
+  if (other !== undefined && token.uniqueIds)
+    return [nameTaken(`id ${locator.id} on ${token.name} belongs to another key: ${inWords(other[0])}; ${RENAME}`)];
   const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
-  const losses = [
+  return [
     ...(await restrictionFindings(token, kind, args)),
     ...successorFindings(token, { ...successor, ...kind }),
     ...(await trialFindings(token, choiceFor(token, args))),
+    successorNote(successor),
   ];
-  const replaced = successorNote(successor);
-  if (other === undefined) return [...losses, replaced];
-  const taken = `id ${locator.id} on ${token.name} belongs to another key: ${inWords(other[0])}`;
-  return token.uniqueIds ? [nameTaken(`${taken}; ${RENAME}`)] : [...losses, replaced, note(taken)];
 }
 
 const targetOf = ({ locator }: KeyRef, { type }: Pick<NewSecretKey, 'type'>) =>
