@@ -5,7 +5,6 @@ import {
   HASH_SETTINGS,
   hashInWords,
   hashOfSource,
-  impliesSha256,
   isHmacKey,
   isKmsHash,
   KMS_HASHES,
@@ -84,7 +83,7 @@ export function hmacSpecOfSuccessor(args: HashArguments): Derivation<ImportableS
   return named && specOfHash(named);
 }
 
-/** Says which hash the new key gets, unless that is the one which everybody expects of the old key. */
+/** Says which hash the new key gets, unless the old key has the same one. */
 export function hashDifferences(
   args: HashArguments,
   fate: 'copy' | 'successor',
@@ -93,7 +92,7 @@ export function hashDifferences(
   const [key, hash] = [args.like?.record, readHash(spec)];
   if (key === undefined || hash === undefined) return [];
   const own = hashOfSource(key);
-  if (hash === own || (hash === 'sha256' && impliesSha256(key))) return [];
+  if (hash === own) return [];
   const named = hashFor(args, fate);
   const instead = own === undefined ? '' : ` instead of ${hashInWords(own)}`;
   const fact = `AWS KMS will always compute only ${hashInWords(hash)}${instead}`;

@@ -3,7 +3,6 @@ import {
   HASH_SETTINGS,
   type HashChoice,
   hashInWords,
-  impliesSha256,
   isHmacKey,
   namedHash,
 } from '../../primitives/keys/hmac-hash.ts';
@@ -29,7 +28,6 @@ export async function hmacHash(key: KeyAtRisk): Promise<Answer> {
   const seen = met(stays.shownBy(copy, `a ${noun} for HMACs with ${actual}`));
   const named = namedHash(old.record, noun, choiceFor(key, copy));
   if (named === undefined) {
-    if (value === 'sha256' && impliesSha256(old.record)) return seen;
     const way = `name their hash in ${HASH_SETTINGS}`;
     return open('guessed-hash', `${fact}, and nobody has confirmed that its applications use that hash; ${way}`);
   }

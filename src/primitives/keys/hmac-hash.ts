@@ -83,10 +83,7 @@ export function namedHash(
   return input === undefined ? undefined : { hash: input, by: 'the input hmac_hash' };
 }
 
-/** A secret of 32 bytes is too short for SHA-384 and SHA-512 in AWS KMS, so nobody has to confirm SHA-256. */
-export const impliesSha256 = (key: HmacKey): boolean => key.bits === 256 && hashOfSource(key) === undefined;
-
 /** True if keyferry can only guess the hash from the length of the key. */
 export function isHashGuessed(key: HmacKey, fate: 'copy' | 'successor', choice: HashChoice): boolean {
-  return isHmacKey(key) && !impliesSha256(key) && namedHash(key, fate, choice) === undefined;
+  return isHmacKey(key) && namedHash(key, fate, choice) === undefined;
 }
