@@ -28,7 +28,7 @@ each:
   - id: packed
     when: key.class == "secret" && key.type != "aes" && key.type != "des3"
     do: parcel.take-key
-    with: { key: "${{ key }}" }
+    with: { key: "${{ key }}", allow-lost: signature } # this playbook creates no lasting key
   - when: key.class == "secret" && key.type != "aes" && key.type != "des3"
     do: target.compare-sealed
     with: { key: "${{ steps.copy.key }}", like: "${{ key }}", fingerprint: "${{ steps.packed.fingerprint }}" }

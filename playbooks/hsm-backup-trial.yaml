@@ -32,7 +32,7 @@ prepare:
 each:
   - id: packed
     do: parcel.take-key
-    with: { key: "${{ key }}" }
+    with: { key: "${{ key }}", allow-lost: signature } # this playbook creates no lasting key
   - do: target.try-key
     with:
       wrapped-key: "${{ steps.packed.wrapped }}"

@@ -16,6 +16,7 @@ inputs:
   name: { type: string, minimum: 1, description: "the label of the private key that opens the backup" }
   prefix: { type: string, default: "", description: restores the objects whose label begins with this text }
   data: { type: boolean, default: true, description: "false leaves out data objects, whose values pass through this computer in plaintext" }
+  allow_lost: { type: string, default: "", description: "the word signature accepts unsigned files" }
 
 keys:
   from: parcel
@@ -35,7 +36,7 @@ prepare:
 each:
   - id: packed
     do: parcel.take-object
-    with: { key: "${{ key }}" }
+    with: { key: "${{ key }}", allow-lost: "${{ inputs.allow_lost }}" }
   - when: key.class != "data"
     do: target.import-object
     with: { content: "${{ steps.packed.content }}", like: "${{ key }}" }

@@ -22,7 +22,7 @@ inputs:
   without: { type: string, default: "", description: "files that are not restored, with commas between them, such as an older version of a key" }
   extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
   keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
-  allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
+  allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date; signature accepts unsigned files" }
   allow_undeletable: { type: boolean, default: false, description: "also creates keys that nobody can delete" }
   without_certificates: { type: boolean, default: false, description: "leaves out the certificates of the keys, for a target that stores none" }
 
@@ -50,7 +50,7 @@ each:
     with: { name: "${{ inputs.name }}" }
   - id: packed
     do: parcel.take-key
-    with: { key: "${{ key }}" }
+    with: { key: "${{ key }}", allow-lost: "${{ inputs.allow_lost }}" }
   # The public key comes first, because applications and devices use it to find the private key.
   - when: key.class == "private"
     do: target.import-public-half

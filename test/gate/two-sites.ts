@@ -37,6 +37,9 @@ export class TwoSites {
     const folder = folderEntry('target', this.stick, 'signing-key: anna.key, signed-by: [berlin.pem]');
     this.london = new MigrationFixture(simulated('source', 'pkcs11') + folder + simulated('spare', 'pkcs11'));
     cpSync(join(berlin.dir, 'anna.pem'), join(this.london.dir, 'berlin.pem'));
+    cpSync(join(this.london.dir, 'anna.pem'), join(berlin.dir, 'london.pem'));
+    const devices = readFileSync(join(berlin.dir, 'devices.yaml'), 'utf8');
+    berlin.write('devices.yaml', devices.replace('anna.key }', 'anna.key, signed-by: [london.pem] }'));
   }
 
   async pack(): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * check-contents says in the plan whose signature the files of a parcel have, and whether the device has the private
- * key for them. It blocks if the folder has no key. write-list names the files that this side has written, with its
+ * check-contents says in the plan whether the device has the private key for the files of a parcel.
+ * It blocks if the folder has no key. write-list names the files that this side has written, with its
  * signature if the devices file has a signing key. Before that, it denies each key that its run could not confirm.
  */
 
@@ -46,7 +46,7 @@ function fileFindings(parcel: Parcel, isForObjects: boolean): readonly Finding[]
 export const checkContents = parcelAction({
   spec: {
     name: 'check-contents',
-    summary: 'Check that a device has the key pair for the parcel, and say whether anybody has signed its files',
+    summary: 'Check that a device has the key pair for the parcel',
     effect: 'read',
     role: { kind: 'check' },
     input: object({
@@ -56,15 +56,8 @@ export const checkContents = parcelAction({
     outputs: {},
   },
   preview(parcel, { 'public-key': publicKey, objects }) {
-    const unsigned = parcel.hasSigners
-      ? []
-      : [
-          note(
-            `nobody's signature is asked for, and whoever had the folder could have added or renamed keys; add signed-by to ${parcel.name} in the devices file`,
-          ),
-        ];
     if (publicKey !== undefined && !isFor(parcel, publicKey.pem)) return [block(notFor(parcel))];
-    return [...fileFindings(parcel, objects === true), ...unsigned];
+    return fileFindings(parcel, objects === true);
   },
   async perform(parcel, { args: { 'public-key': publicKey } }) {
     if (publicKey !== undefined && !isFor(parcel, publicKey.pem))
@@ -89,7 +82,7 @@ export const writeList = parcelAction({
       ? []
       : [
           note(
-            `the list of files gets no signature; name a signing-key for ${parcel.name} in the devices file, or sign the list with: openssl dgst -sha256 -sign KEY.pem -out LIST.sig LIST.txt`,
+            `the list of files gets no signature, so another state directory needs consent to unpack them; name a signing-key for ${parcel.name} in the devices file, or sign the list with: openssl dgst -sha256 -sign KEY.pem -out LIST.sig LIST.txt`,
           ),
         ],
   async perform(parcel, { unconfirmed = [] }: Examination) {

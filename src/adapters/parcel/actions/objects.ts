@@ -6,15 +6,19 @@
 import type { Outputs } from '../../../device/adapter.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { orError } from '../../../primitives/errors/or-error.ts';
 import { sameFingerprint } from '../../../primitives/keys/fingerprint.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { isObjectContent, sealContent } from '../../../primitives/keys/other-object.ts';
 import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
 import { traitsText } from '../../../primitives/keys/traits.ts';
 import { object } from '../../../primitives/schema/shape.ts';
+import { allowUnsigned, requireOrigin } from '../file-origin.ts';
 import type { Packed } from '../key-index.ts';
+import { OBJECT_FILE } from '../object-file.ts';
 import type { Parcel } from '../parcel.ts';
-import { parcelAction } from './parcel-action.ts';
+import { parcelAction, refusal } from './parcel-action.ts';
 import { refTo } from './put-key.ts';
 
 /** Returns the file that has the object as it is now, or undefined. */
@@ -103,8 +107,10 @@ export const removeObject = parcelAction({
   },
 });
 
-function contentOf(parcel: Parcel, key: KeyRef): Outputs {
-  const { content } = parcel.objects.contentOf(parcel.objects.intact(asObject(key).locator));
+function contentOf(parcel: Parcel, key: KeyRef, allowLost: string | undefined): Outputs {
+  const packed = parcel.objects.intact(asObject(key).locator);
+  requireOrigin(parcel, packed, OBJECT_FILE, allowLost);
+  const { content } = parcel.objects.contentOf(packed);
   return content.kind === 'sealed-content' ? { sealed: content } : { content };
 }
 
@@ -114,16 +120,18 @@ export const takeObject = parcelAction({
     summary: 'Read a certificate, a public key or an encrypted data object from its file',
     effect: 'read',
     takesObjects: true,
-    input: object({ key: key('The object in the parcel') }),
+    input: object({ key: key('The object in the parcel'), 'allow-lost': allowUnsigned }),
     outputs: {
       content: { type: 'artifact', lifetime: 'run', description: 'The content of a certificate or a public key' },
       sealed: { type: 'artifact', lifetime: 'run', description: 'The encrypted value of a data object' },
     },
   },
-  preview(parcel, args) {
-    if (args.key === undefined) return [];
-    const problem = args.key.record?.reason ?? null;
-    return [problem === null ? { ...note(''), outputs: contentOf(parcel, args.key) } : block(problem)];
+  preview(parcel, { key, 'allow-lost': allowLost }) {
+    if (key === undefined) return [];
+    const problem = key.record?.reason ?? null;
+    if (problem !== null) return [block(problem)];
+    const outputs = orError(() => contentOf(parcel, key, allowLost));
+    return [outputs instanceof KeyferryError ? refusal(parcel, outputs) : { ...note(''), outputs }];
   },
-  perform: async (parcel, { args }) => done(contentOf(parcel, args.key)),
+  perform: async (parcel, { args }) => done(contentOf(parcel, args.key, args['allow-lost'])),
 });

@@ -4,16 +4,18 @@
  */
 
 import type { Outputs } from '../../../device/adapter.ts';
-import { block, done } from '../../../device/kit/action.ts';
+import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { Certificates } from '../../../primitives/formats/certificates/certificates.ts';
 import { type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
 import type { SealedFingerprint } from '../../../primitives/keys/sealed-fingerprint.ts';
 import { object } from '../../../primitives/schema/shape.ts';
+import { KEY_FILE } from '../contents.ts';
+import { allowUnsigned, requireOrigin } from '../file-origin.ts';
 import type { PackedKey } from '../key-file.ts';
 import type { Parcel } from '../parcel.ts';
-import { parcelAction } from './parcel-action.ts';
+import { parcelAction, refusal } from './parcel-action.ts';
 
 /** The plan knows everything except the wrapped bytes, which it does not need. */
 function companions(parcel: Parcel, key: KeyRef, { publicKey, certificates, issuers, sealed }: PackedKey): Outputs {
@@ -31,7 +33,7 @@ export const takeKey = parcelAction({
     name: 'take-key',
     summary: 'Read a wrapped key from its file',
     effect: 'read',
-    input: object({ key: key('The key in the parcel') }),
+    input: object({ key: key('The key in the parcel'), 'allow-lost': allowUnsigned }),
     outputs: {
       wrapped: { type: 'artifact', lifetime: 'run', description: 'The wrapped key' },
       public_key: { type: 'artifact', lifetime: 'run', description: 'The public key of a private key' },
@@ -46,6 +48,7 @@ export const takeKey = parcelAction({
   preview(parcel, args) {
     if (args.key === undefined) return [];
     try {
+      requireOrigin(parcel, parcel.intact(args.key), KEY_FILE, args['allow-lost']);
       const outputs = companions(parcel, args.key, parcel.open(args.key));
       const later = parcel.index.after(parcel.intact(args.key).file).at(-1);
       const reason =
@@ -55,10 +58,11 @@ export const takeKey = parcelAction({
       return [{ level: 'note', reason, outputs }];
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
-      return [block(error.message.replace(`${parcel.name}: `, '').replace(/\.$/, ''))];
+      return [refusal(parcel, error)];
     }
   },
   async perform(parcel, { args }) {
+    requireOrigin(parcel, parcel.intact(args.key), KEY_FILE, args['allow-lost']);
     const packed = parcel.open(args.key);
     const { class: keyClass, mechanism, wrapped, key, publicKey, sealed } = packed;
     const proof = publicKey ?? sealed ?? undefined;
