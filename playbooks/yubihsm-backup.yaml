@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Writes each exportable object of a YubiHSM to a file, wrapped under an AES key that the custodians hold. Only a YubiHSM can read the
-# files. yubihsm-restore.yaml restores them. The plan and the report list the objects that cannot be exported, with the reason.
+# files. yubihsm-restore.yaml restores them. If an object cannot be exported, the run names it, and the exit code is 1.
 #
 #   openssl rand -hex 32     # the wrap key: store it safely, because the files are useless without it
 #   mkdir backup
@@ -52,4 +52,5 @@ finally:
 
 policy:
   not-empty: true
+  complete: true
   concurrency: 1 # the device runs one command at a time
