@@ -25,7 +25,7 @@ inputs:
   expires:
     type: string
     default: 90d
-    description: "the new expiry of keys whose material expires: 90d, 12h, a date with time zone, or never. Keys that never expire stay so"
+    description: "the new expiry of keys whose material expires: 90d, 12h, a date with time zone, or never. A key that would expire later, or never, keeps that"
   lost:
     type: string
     enum: [ask, expires, never]

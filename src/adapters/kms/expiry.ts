@@ -79,7 +79,7 @@ export const saysExpiry = (metadata: KeyMetadata): boolean =>
   hasMaterial(metadata) || metadata.ExpirationModel !== undefined || metadata.ValidTo !== undefined;
 
 /**
- * Returns the expiry that an import asks for. A renewal never adds an expiry to a key that has none. An import without
+ * Returns the expiry that an import asks for. A renewal never shortens the life of a key. An import without
  * `expires` keeps the current expiry. Returns null if KMS does not say whether the material was to expire, so that a
  * person has to decide.
  */
@@ -90,7 +90,9 @@ export function expiryFor(metadata: KeyMetadata, { expiry, lost }: ExpiryRequest
   if (lost === null) return current === null ? { kind: 'never' } : { kind: 'on', date: current };
   if (!isKnown && lost === 'ask') return null;
   const staysForEver = isKnown ? current === null : lost === 'never';
-  return staysForEver ? { kind: 'never' } : (expiry ?? { kind: 'never' });
+  if (staysForEver || expiry === null) return { kind: 'never' };
+  const requested = expiresOn(expiry);
+  return current !== null && requested !== null && requested < current ? { kind: 'on', date: current } : expiry;
 }
 
 export function expiryInWords(expiry: Expiry): string {

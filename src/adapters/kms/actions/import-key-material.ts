@@ -179,7 +179,7 @@ export const IMPORT_FIELDS = {
     kind: 'enum',
     values: LOST_CHOICES,
     description:
-      'For renewals: a key that never expires stays so. If a key has lost its material, KMS does not report whether the material had an expiry. ' +
+      'For renewals, which never bring an expiry forward. If a key has lost its material, KMS does not report whether the material had an expiry. ' +
       'expires: they get the expiry in expires. never: they do not expire. ask: the plan blocks them',
   }),
   description: optional({
