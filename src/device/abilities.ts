@@ -21,6 +21,7 @@ export type Abilities = TestsLimits &
   ReadsSamples &
   ShowsPaddings &
   HasAliases &
+  ShowsLastUse &
   CarriesKeys &
   TriesRoutes &
   StaysOpen &
@@ -184,6 +185,20 @@ export interface HasAliases {
 }
 
 export const hasAliases = (device: Partial<HasAliases>): device is HasAliases => device.listAliases !== undefined;
+
+/** The device records the last use of each key. */
+export interface ShowsLastUse {
+  lastUse(key: KeyRef): Promise<LastUse>;
+}
+
+export interface LastUse {
+  /** Milliseconds since the epoch. It lies in the far future if the device does not say when the key was used. */
+  readonly atMs: number;
+  /** Continues the sentence "the key …". */
+  readonly inWords: string;
+  /** True if keyferry makes the same call whenever it compares the key, so that it shows no application. */
+  readonly isLikeComparison?: boolean;
+}
 
 /** The device is a folder with wrapped keys. It knows only by receipts which keys the other site has. */
 export interface CarriesKeys {

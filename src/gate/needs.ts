@@ -134,7 +134,7 @@ export const NEEDS = {
   // These two needs come late, because `retire` takes a key that is open only here through step 2.
   applications: need({
     title: 'remaining use',
-    blocks: [...WITH_SUBSTITUTE, 'bare-switch-off', ...PLANNED],
+    blocks: [...WITH_SUBSTITUTE, 'bare-switch-off', ...PLANNED, 'rollback'],
     warns: [],
     judge: applications,
   }),

@@ -42,6 +42,8 @@ export interface CopyQuestion {
   /** The single uses that the same rollback gives back to the source. */
   readonly restoredUses?: readonly string[] | undefined;
   readonly copies: readonly Locator[];
+  /** When the run has finished its own work with the copies, in milliseconds since the epoch. Absent if they stay. */
+  readonly finishedAt?: number | undefined;
   /** The key that has unwrapped the copy, if it may still exist. */
   readonly opener?: KeyRef | undefined;
 }

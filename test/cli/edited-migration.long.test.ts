@@ -170,15 +170,20 @@ test('after a migration to a wrong token, owners are sent to the token of the la
   expect([await places('mapping'), await places('html')]).toEqual(right);
 });
 
-test('retire says that it takes the copies if from and to are swapped', async () => {
+test('retire takes the copies only with consent if from and to are swapped', async () => {
   const fixture = await twoKeys('');
   const step = async (...args: string[]) => (await fixture.keyferry('retire', '--step', '1', ...args)).stdout;
   await fixture.migrate(0);
   fixture.write('migration.yaml', 'keyferry: 1\nmigration: leave\nfrom: target\nto: source\n');
-  expect(await step('--yes')).toContain('THIS RETIRES THE COPIES');
+  for (const home of ['.keyferry', 'empty'])
+    expect(await step('--dry-run', '--home', home)).toMatch(/it\s+is\s+the\s+copy.*allow_lost/s);
+  await fixture.retire(3, 1);
+  const devices = ['--device', 'source=target', '--device', 'target=source'];
+  await fixture.json(3, 'run', 'retire-keys-1-stop-encrypting', ...devices, '-i', 'prefix=', '--yes');
+  await fixture.retire(0, 1, '-i', 'allow_lost=copy');
   await fixture.json(0, 'rollback', (await fixture.json<{ run: string }>(0, 'status')).run, '--yes');
   fixture.describe('');
-  expect(await step('--dry-run')).toMatch(/^(?!.*THE COPIES).*2 keys will stop/s);
+  expect(await step('--dry-run')).toMatch(/2 keys will stop/);
 });
 
 test('migrate says how to finish a run whose device was renamed', async () => {

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import type { OpenWorkDocument } from '../../src/operations/report/documents.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
-import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 
 function swapAddresses(fixture: MigrationFixture): void {
@@ -87,21 +87,30 @@ test.each([
   expect((await fixture.keyferry('check')).stderr).not.toContain('swapped');
 });
 
-test('a swap of the addresses after "can go" is a way back, with a warning', async () => {
+const WAY_BACK = 'keyferry: 1\nmigration: back\nfrom: source\nto: target\n';
+
+test('after "can go", a way back by swapped addresses needs another name and consent', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'pkcs11'));
   await fixture.fill('app-', 1);
   fixture.describe('inputs: { wrapping_bits: 2048, extractable: true }');
   await fixture.migrate(0);
   swapAddresses(fixture);
-  const checked = await fixture.keyferry('check');
-  expect([checked.code, checked.stdout]).toEqual([0, expect.stringContaining('source and target have swapped places')]);
-  const planned = await fixture.keyferry('retire', '--step', '1', '--dry-run');
-  expect(planned.stdout + planned.stderr).toContain('THIS RETIRES THE COPIES');
-  await fixture.fill('late-', 1);
-  expect((await fixture.keyferry('check')).code).toBe(5);
-  const moved = await fixture.keyferry('migrate', '--yes');
-  expect([moved.code, moved.stderr]).toEqual([0, expect.stringContaining('have swapped places')]);
-  await fixture.retire(0, 1);
+  for (const command of [['check'], ['migrate', '--yes'], ['retire', '--step', '1', '--yes']])
+    expect(JSON.stringify(await fixture.json(2, ...command))).toContain('swapped places');
+  fixture.write('migration.yaml', WAY_BACK);
+  expect(JSON.stringify(await fixture.retire(3, 1))).toContain('add copy to the input allow_lost');
+  fixture.write('migration.yaml', `${WAY_BACK}inputs: { allow_lost: copy }\n`);
+  expect(work(await fixture.retire(0, 1))).toEqual({ 'retire-1': 1 });
+});
+
+test('a migration onward to a third device needs no consent', async () => {
+  const fixture = new MigrationFixture(['source', 'target', 'third'].map((name) => simulated(name, 'pkcs11')).join(''));
+  await fixture.fill('app-', 1);
+  fixture.describe('inputs: { wrapping_bits: 2048, extractable: true }');
+  await fixture.migrate(0);
+  fixture.write('migration.yaml', 'keyferry: 1\nmigration: onward\nfrom: target\nto: third\n');
+  await fixture.migrate(0);
+  expect(work(await fixture.retire(0, 1))).toEqual({ 'retire-1': 1 });
 });
 
 test('a way back by swapped addresses needs a new plan file, and fills the escrow device too', async () => {
@@ -112,7 +121,8 @@ test('a way back by swapped addresses needs a new plan file, and fills the escro
   await fixture.migrate(0, 'there.plan');
   swapAddresses(fixture);
   await fixture.fill('late-', 1);
-  expect((await fixture.keyferry('migrate', 'there.plan', '--yes')).stderr).toContain('[plan-devices]');
+  expect((await fixture.keyferry('migrate', 'there.plan', '--yes')).stderr).toMatch(/\[plan-devices]|swapped places/);
+  fixture.write('migration.yaml', `${WAY_BACK}escrow: spare\ninputs: { wrapping_bits: 2048, extractable: true }\n`);
   await fixture.json(0, 'migrate', '--out', 'back.plan');
   await fixture.migrate(0, 'back.plan');
   for (const name of ['target', 'spare']) expect(await fixture.labels(name)).toEqual(['app-0001', 'late-0001']);

@@ -41,6 +41,7 @@ import { checkEndpoint, endpointIn, findAccount, trustOf } from './identity.ts';
 import type { CatalogEntry } from './key-catalog.ts';
 import { isPendingDeletion, recordOf } from './key-model.ts';
 import { tagsOfMark } from './key-tags.ts';
+import { showsLastUse } from './last-use.ts';
 import { describeKey, inWords, keyIdOf } from './locate.ts';
 import { type OperationName, SupportedOperations } from './operations.ts';
 import { IMPORT_MECHANISMS } from './routes.ts';
@@ -109,7 +110,7 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
     super(kms, KMS_ACTIONS);
     this.#kms = kms;
     this.#description = description;
-    Object.assign(this, holdsKeks(kms), showsAliases(kms));
+    Object.assign(this, holdsKeks(kms), showsAliases(kms), showsLastUse(kms));
   }
 
   async describe(): Promise<DeviceDescription> {

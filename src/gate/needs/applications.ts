@@ -13,8 +13,9 @@ import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import type { UnusedStatement } from '../../records/ledger/facts.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
-import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { encryptingPublicKeys } from '../encrypting-public-keys.ts';
+import { reversedDirection, useOfCopies } from '../used-copies.ts';
 import { unlistedData } from './unlisted-data.ts';
 
 const NO_CONSENT = `it cannot be switched off, and no migration of its device says ${WITHOUT_SWITCH_OFF}: true`;
@@ -27,7 +28,11 @@ const FIXED_PUBLIC_KEY =
   'that cannot be switched off, so delete the public key with the tool of the device, ' +
   `or accept the risk with ${WITHOUT_SWITCH_OFF}: true in the migration`;
 
-export async function applications(key: KeyAtRisk): Promise<Answer> {
+export async function applications(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
+  return atRisk.what === 'copy' ? await useOfCopies(atRisk) : (reversedDirection(atRisk) ?? (await useOfKey(atRisk)));
+}
+
+async function useOfKey(key: KeyAtRisk): Promise<Answer> {
   const { question, old } = key;
   const recorded = old.entry?.unused;
   const stated = question.unused === undefined && recorded?.isWithdrawn === false ? recorded : undefined;

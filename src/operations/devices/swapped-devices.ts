@@ -1,7 +1,6 @@
 /**
  * Notices that two names of the devices file have swapped their devices, as after a mistake with ports or slots. The
  * receiver has the same keys, so it would pass for a restored old device, and be cleared in place of the real one.
- * Once the real one can go, a swap hides no key that is known to be needed. It then counts as a way back.
  */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { serialText } from '../../device/serial-numbers.ts';
@@ -14,19 +13,11 @@ interface Swap extends Transfer {
 }
 
 export function refuseSwappedDevices(ledger: Ledger, old: BoundDevice, others: readonly BoundDevice[]): void {
-  const swap = swapsOf(ledger, old, others).find(({ from }) => ledger.checks.get(from.serial)?.open !== 0);
+  const [swap] = swapsOf(ledger, old, others);
   if (swap === undefined) return;
   throw new KeyferryError('usage', `${swappedPlaces(swap)}, so nothing was done. ${formerDirection(swap)}`, {
     hint: `Correct their addresses, and compare the serial numbers with: keyferry devices. If the keys should now go the other way, give the migration another name in ${swap.file}.`,
   });
-}
-
-/** Warns of the swaps that `refuseSwappedDevices` has let pass. */
-export function swappedDeviceNotes(ledger: Ledger, old: BoundDevice, others: readonly BoundDevice[]): string[] {
-  return swapsOf(ledger, old, others).map(
-    (swap) =>
-      `${swappedPlaces(swap)}. ${formerDirection(swap)} Unless the keys should now go the other way, correct their addresses before you go on.`,
-  );
 }
 
 /** Finds the transfers of a current migration to `old`, where the name of the receiver now leads to the sender. */

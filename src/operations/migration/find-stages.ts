@@ -22,7 +22,7 @@ import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../records/ledger/ledger.ts';
 import { renameNotes } from '../../records/ledger/rename-notes.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
-import { refuseSwappedDevices, swappedDeviceNotes } from '../devices/swapped-devices.ts';
+import { refuseSwappedDevices } from '../devices/swapped-devices.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
 import type { Task } from '../status/tasks.ts';
 import { type LateRoutes, lateRoutes } from './blocked-keys.ts';
@@ -93,7 +93,6 @@ export async function findKeyStages(
   // Two tokens of some modules have the same number, and the plans explain how to tell those apart.
   if (!isConstantSerial(survey.source.description.serial)) requireOtherDevices(survey.source, survey.targets, 'done');
   refuseSwappedDevices(ledger, survey.source, survey.targets);
-  for (const note of swappedDeviceNotes(ledger, survey.source, survey.targets)) await work.caller.notice(note);
   const records = survey.keys.map(({ record }) => record);
   const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });

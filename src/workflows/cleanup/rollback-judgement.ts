@@ -154,6 +154,7 @@ export async function judgeItem(run: JudgedRun, planned: StoredItem, options: Ju
         context: newContext(),
         isRollback: true,
         restored,
+        finishedAt: recorded.some(({ step }) => makesKey(step)) ? endOfWork(run, item) : undefined,
       });
       if (objection !== null && options.override === undefined) throw new KeyferryError('data-at-risk', objection);
       overridden = objection;
@@ -180,9 +181,7 @@ export async function judgeItem(run: JudgedRun, planned: StoredItem, options: Ju
   const shown = label === '' && { name: itemName(item) };
   const more = overridden === null || stays !== null ? {} : { overridden };
   const isScheduled = created.some(
-    ({ step: { target, spec } }) =>
-      run.devices.get(target)?.description.capabilities.schedulesDeletion &&
-      Object.values(spec.outputs).some(({ type }) => type === 'key'),
+    ({ step }) => run.devices.get(step.target)?.description.capabilities.schedulesDeletion && makesKey(step),
   );
   const called = calls.map(({ step }) => step.id);
   const kind = {
@@ -195,6 +194,18 @@ export async function judgeItem(run: JudgedRun, planned: StoredItem, options: Ju
     context: newContext(),
     creations,
   };
+}
+
+const makesKey = ({ spec }: Step): boolean => Object.values(spec.outputs).some(({ type }) => type === 'key');
+
+/** Returns when the run recorded the end of its calls for the item. Later commands record further states. */
+function endOfWork({ journal }: JudgedRun, { index }: PlanItem): number {
+  let [end, isWorking] = [0, false];
+  for (const { entry, at } of journal.entries({ kinds: ['intent', 'item'], item: index })) {
+    const isCall = entry.kind === 'intent' && entry.call.scope !== 'undo';
+    if (isCall || (isWorking && entry.kind === 'item')) [end, isWorking] = [at, isCall];
+  }
+  return end;
 }
 
 const whyPreparedKeyStays = ({ source }: PlanItem): string | null =>

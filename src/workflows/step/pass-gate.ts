@@ -255,6 +255,8 @@ function createdKeys(results: readonly Undone[], source: KeyRecord): readonly Lo
 interface Undoing {
   readonly context: SequenceContext;
   readonly isRollback: boolean;
+  /** See CopyQuestion. */
+  readonly finishedAt?: number | undefined;
   /** Set if the rollback first restores attributes of the source key: its present name, and the uses that return. */
   readonly restored?: { readonly locator: Locator; readonly uses: readonly string[] } | undefined;
 }
@@ -267,7 +269,7 @@ export async function whyResultsStay(
   run: GatedRun,
   { source }: PlanItem,
   results: readonly Undone[],
-  { context, isRollback, restored }: Undoing,
+  { context, isRollback, restored, finishedAt }: Undoing,
 ): Promise<string | null> {
   const facts = new Set(results.map(({ step }) => factOf(step, run.playbook)));
   if (isRollback && facts.has('successor'))
@@ -293,6 +295,7 @@ export async function whyResultsStay(
     restoredUses: restored?.uses,
     switchesOn: facts.has('encryption-off') || facts.has('decryption-off') || facts.has('unused'),
     copies: createdKeys(results, source.record),
+    finishedAt,
     opener: isKeyRef(opener) ? opener : undefined,
   });
 }

@@ -6,46 +6,17 @@
  * who misses it, because some uses are rare.
  */
 
+import type { LastUse } from '../../../device/abilities.ts';
 import { ABSENT, applied, block, done, note } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { object, optional, withDefault } from '../../../primitives/schema/shape.ts';
-import { type KmsConnection, kmsAction } from '../connection.ts';
+import { kmsAction } from '../connection.ts';
 import { markGivenUp } from '../earlier-copies.ts';
-import { isDenied, isNamed } from '../errors.ts';
+import { isNamed } from '../errors.ts';
 import { isPendingDeletion, isReplica } from '../key-model.ts';
+import { lastUseOf } from '../last-use.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
 import { deleteMaterials, materialIdOf } from '../materials.ts';
-
-interface LastUse {
-  /** Milliseconds since the epoch. Infinity: AWS KMS does not say when the key was used. */
-  readonly atMs: number;
-  /** Continues the sentence "the KMS key …". */
-  readonly inWords: string;
-}
-
-async function lastUseOf(kms: KmsConnection, ref: KeyRef): Promise<LastUse> {
-  const unknown = (why: string): LastUse => ({ atMs: Number.POSITIVE_INFINITY, inWords: `may be in use: ${why}` });
-  if (await kms.lacks('GetKeyLastUsage')) return unknown('the endpoint does not do GetKeyLastUsage');
-  try {
-    const what = `find out when the ${inWords(ref.locator)} was used last`;
-    const answer = await kms.callSeen('GetKeyLastUsage', { KeyId: keyIdOf(kms, ref) }, what);
-    const { KeyLastUsage: usage, TrackingStartDate: start } = answer;
-    const day = (date: Date): string => date.toISOString().slice(0, 10);
-    if (usage?.Timestamp !== undefined)
-      return {
-        atMs: usage.Timestamp.getTime(),
-        inWords: `was used last on ${day(usage.Timestamp)} (${usage.Operation})`,
-      };
-    // The key may have been used before AWS KMS began to record this.
-    return start === undefined
-      ? unknown('AWS KMS does not say when it was used last')
-      : { atMs: start.getTime(), inWords: `was not used since ${day(start)}` };
-  } catch (error) {
-    if (isDenied(error)) return unknown('allow the caller kms:GetKeyLastUsage to see when it was used last');
-    throw error;
-  }
-}
 
 const DAY_MS = 86_400_000;
 

@@ -25,7 +25,6 @@ import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devic
 import { withEscrows } from '../../devices/open-escrows.ts';
 import { withReaders } from '../../devices/open-readers.ts';
 import { withDevicesBySerial } from '../../devices/result-devices.ts';
-import { swappedDeviceNotes } from '../../devices/swapped-devices.ts';
 import { readDevices } from '../../project/read-devices.ts';
 import { ledgerIn } from '../../project/read-ledger.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
@@ -134,7 +133,6 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
           ...report.notes,
           ...(leave?.notes ?? []),
           ...(isBlank(checked) ? ledger.formerSerials(old, others).map((serial) => otherSerial(checked, serial)) : []),
-          ...swappedDeviceNotes(ledger, old, [...others, ...escrows]),
           ...workingAgainNotes(checked, ledger),
           ...wayBackNotes(checked, ledger),
           ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
