@@ -379,6 +379,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
       'Works on the runs whose journals are in a database, until it is stopped. Moves keys together with other machines, and continues a run whose machine is dead. Start one on each host that can reach the devices, each with a state directory of its own.',
     )
     .option('--once', 'exit as soon as no run has work for this computer', false)
+    .option('--allow-plaintext', 'also help with runs that expose keys or data in plaintext to this computer', false)
     .addHelpText(...example('keyferry worker --journal postgres://keyferry@db.example/keyferry -d devices.yaml'))
     .action(loading(shell, async () => (await import('./commands/worker.ts')).worker));
   program

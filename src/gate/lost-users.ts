@@ -5,13 +5,15 @@ import { userLoss } from '../primitives/keys/allowed-losses.ts';
 import { type CopyState, valueIn } from './copy/description.ts';
 import { WITH_SHARING } from './copy/state-on-device.ts';
 import type { OldKey } from './old-key.ts';
+import { UNREAD_USERS } from './weakness.ts';
 
 /**
  * Returns the users with whom the old key is shared, and who are not known to have its copy or successor, by their
- * names in `allow_lost`. Only two clusters have users that can be compared. If the old cluster cannot show its sharing,
- * its notes say so.
+ * names in `allow_lost`. Only two clusters have users that can be compared. If the old cluster cannot show its users,
+ * any key may need a quorum of them, which no copy has.
  */
 export async function lostUsers({ bound, record }: OldKey, copy: CopyState): Promise<string[]> {
+  if (bound.description.hidesUsers) return [UNREAD_USERS];
   if (!conventionsOf(bound.settings).hasUsers) return [];
   const users = await copy.users();
   if (users.state === 'cannot-have') return [];

@@ -42,13 +42,17 @@ export interface Weakness {
   readonly lost?: readonly string[] | undefined;
 }
 
+/** The name in `allow_lost` for the quorum and the users of an old key whose cluster cannot show them. */
+export const UNREAD_USERS = 'quorum';
+
 /** Returns the end of a sentence about a copy that lacks these uses. */
 export function lacking(lost: readonly string[]): string {
   const users = usersIn(lost).map((user) => `the user ${user}`);
-  const uses = lost.filter((name) => usersIn([name]).length === 0);
+  const uses = lost.filter((name) => usersIn([name]).length === 0 && name !== UNREAD_USERS);
   const parts = [
     uses.length > 0 && `cannot ${uses.join(', ')}`,
     users.length > 0 && `is not shared with ${users.join(' and ')}`,
+    lost.includes(UNREAD_USERS) && 'may lack the quorum and the users of its old key, which only cloudhsm-cli shows',
   ];
   return parts.filter(Boolean).join(', and ');
 }

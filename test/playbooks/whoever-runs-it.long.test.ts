@@ -96,7 +96,10 @@ function letWorkerGoFirst({ dir, devices }: PlaybookFixture, journal: readonly s
   const { open } = SharedRun.prototype;
   const spy = vi.spyOn(SharedRun.prototype, 'open').mockImplementation(async function (this: SharedRun) {
     await open.call(this);
-    const { child, result } = startCli(['worker', '--once', '--home', home, '-d', devices, ...journal], { cwd: dir });
+    const { child, result } = startCli(
+      ['worker', '--once', '--allow-plaintext', '--home', home, '-d', devices, ...journal],
+      { cwd: dir },
+    );
     child.stderr?.on('data', (text: string) => {
       said.output += text;
       if (said.output.includes('no more work')) child.kill('SIGKILL');

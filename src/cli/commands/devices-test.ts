@@ -4,6 +4,7 @@ import type { AdapterSpec, BoundDevice, DeviceSettings } from '../../device/adap
 import { serialText } from '../../device/serial-numbers.ts';
 import { deviceOpener, withOpenDevice } from '../../operations/devices/open-devices.ts';
 import { packageVersion } from '../../operations/project/package-files.ts';
+import { claimDevices } from '../../records/journal/device-claims.ts';
 import { type CaseResult, type DeviceTest, isKeyService, testDevice } from '../../testing/device-test.ts';
 import { TEST_LABEL } from '../../testing/fixture.ts';
 import { writePage } from '../output-file.ts';
@@ -36,7 +37,10 @@ export async function devicesTest(
       await shell.notice('A key service may charge for about 20 keys, and keeps deleted keys for some days.');
     if (!options.yes) await confirm(shell.io, `Test ${name}?`);
     const stop = new AbortController();
-    const test = await interruptibleTest(shell, options, { adapter, bound, stop });
+    // A run could take the throw-away keys for real ones.
+    const claimant = { home: options.home, run: TEST_LABEL, notice: shell.notice };
+    const claims = await claimDevices(claimant, [{ device: bound, isExclusive: true }]);
+    const test = await interruptibleTest(shell, options, { adapter, bound, stop }).finally(claims.release);
     if (test === null) return INTERRUPTED;
     // Leftover keys must be named even if the page cannot be written.
     await showTest(createScreen(shell.io), options.json, name, test);

@@ -18,6 +18,7 @@ import { continueAndFollow } from '../views/follow-run.ts';
 
 export interface WorkerOptions {
   readonly once: boolean;
+  readonly allowPlaintext: boolean;
 }
 
 const POLL_MS = 1_000;
@@ -35,7 +36,7 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
   // Other runs may have been started with other files, but a worker only uses its own.
   let options = { ...given, hasDevices: true };
   /** With --retry-pin, a refused PIN is tried once more, and not every minute until the token locks it. */
-  const nextOptions = (): CommonOptions => {
+  const nextOptions = (): CommonOptions & WorkerOptions => {
     const current = options;
     options = { ...options, retryPin: false };
     return current;
@@ -74,8 +75,7 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
         if (isHeld) continue;
         const record = await recordOf(home, run);
         if (isForWorkers(record)) {
-          requireSameVersion(record);
-          requireNoFolder(record);
+          requireFit(record, given);
           await screen.note(`This machine continues run ${run}, because ${record.reason}.`);
           const end = await continueAndFollow(shell, nextOptions(), {
             run,
@@ -103,6 +103,17 @@ export async function worker(shell: Shell, given: CommonOptions & WorkerOptions)
   }
 }
 
+/** Throws `usage` if this worker must leave the run to others. */
+function requireFit(record: RunRecord, { allowPlaintext }: WorkerOptions): void {
+  requireSameVersion(record);
+  requireNoFolder(record);
+  // Whoever has started the run has allowed plaintext on their own computer only.
+  if (record.plan.exposesPlaintext && !allowPlaintext)
+    throw new KeyferryError('usage', `Run ${record.run} exposes plaintext, so this worker takes no part in it.`, {
+      hint: 'If this computer may see it, start the worker with --allow-plaintext.',
+    });
+}
+
 /** Throws `usage` if the last owner of the run had another version, because its steps may have worked differently. */
 function requireSameVersion({ run, version, sessions }: RunRecord): void {
   const theirs = sessions.at(-1)?.version ?? version;
@@ -122,11 +133,10 @@ function requireNoFolder({ run, plan }: RunRecord): void {
   );
 }
 
-async function help(shell: Shell, options: CommonOptions, run: string): Promise<boolean> {
+async function help(shell: Shell, options: CommonOptions & WorkerOptions, run: string): Promise<boolean> {
   const screen = createScreen(shell.io);
   const record = await recordOf(options.home, run);
-  requireSameVersion(record);
-  requireNoFolder(record);
+  requireFit(record, options);
   await takeRun(shell, options, { run, concurrency: null, isMoving: true, isHelp: true }, async (ready) => {
     await screen.note(`Helping with run ${run}.`);
     const observer = { progress: () => undefined, notice: (text: string) => void screen.note(text) };

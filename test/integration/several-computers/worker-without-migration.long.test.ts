@@ -1,4 +1,4 @@
-/** A worker that cannot read the migration takes nothing from its keys. */
+/** A worker that cannot read the migration takes nothing from its keys, and it sees plaintext only by consent. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCli } from '../../support/cli/built-cli.ts';
@@ -33,4 +33,24 @@ test('a worker without the file of the migration leaves a retirement to its owne
     expect(await fixture.labels('source', 'key.decrypt')).toHaveLength(2);
     expect(await fixture.json(0, 'resume', ...journal)).toMatchObject({ state: 'done', summary: { migrated: 2 } });
   }
+});
+
+test('a worker continues a run with plaintext only with --allow-plaintext', async () => {
+  const server = await PostgresServer.start();
+  onTestFinished(() => server.close());
+  const database = await server.createDatabase();
+  const journal = ['--journal', database.url({ keyferry_lease: 3_600 })];
+  const fixture = new MigrationFixture();
+  fixture.write('orders.key', Buffer.from('0123456789abcdeffedcba9876543210'.repeat(2), 'hex'));
+  const inputs = [`files=${join(fixture.dir, 'orders.key')}`, 'prefix=new-'].flatMap((input) => ['-i', input]);
+  const run = ['run', 'import-plaintext-key', '--device', 'cluster=target', ...inputs, '--yes', '--allow-plaintext'];
+  const signals = [{ signal: 'SIGKILL', kind: 'intent', nth: 1 }] as const;
+  expect((await startCli([...run, ...journal], { cwd: fixture.dir, signals }).result).signal).toBe('SIGKILL');
+  await database.query("UPDATE keyferry.holders SET until = now(), lease = '0' WHERE is_owner");
+
+  const worker = ['worker', '--once', '--home', 'worker', ...journal];
+  expect((await fixture.keyferry(...worker)).stderr).toContain('--allow-plaintext');
+  expect(await fixture.labels('target')).toEqual([]);
+  await fixture.keyferry(...worker, '--allow-plaintext');
+  expect(await fixture.labels('target')).toHaveLength(1);
 });

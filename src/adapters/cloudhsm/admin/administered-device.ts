@@ -42,6 +42,7 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
   const rights =
     options.hasOneUser === true ? null : new KeyRights(admin ?? 'no cloudhsm-cli is set up for this cluster');
   const quorums = admin?.has('crypto-user') === true ? new KeyQuorums(admin) : null;
+  const hidesUsers = rights !== null && quorums === null;
 
   /** Returns null for an action of the tool if there is no tool. */
   const partFor = (action: string) =>
@@ -54,6 +55,7 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
 
   return {
     ...methodsOf(device),
+    describe: async () => ({ ...(await device.describe()), ...(hidesUsers && { hidesUsers }) }),
     inventory: (query) => quorums?.addToInventory(device.inventory(query)) ?? device.inventory(query),
     async read(key, wanted) {
       const ofToken = await device.read(key, wanted);
@@ -68,9 +70,12 @@ export function administeredDevice(options: AdministeredDeviceOptions): KeyDevic
       await device.dropCaches?.();
     },
     async notes() {
-      const unread = `keyferry has not read with whom the keys on ${name} are shared, or whether they need a quorum, because that needs cloudhsm-cli and the PIN of a crypto user. Share the new keys with the same users. keyferry gives no new key a quorum.`;
-      const isRead = rights === null || admin?.has('crypto-user') === true;
-      return [...((await device.notes?.()) ?? []), ...(isRead ? [] : [unread]), ...((await quorums?.notes()) ?? [])];
+      const unread = `Only cloudhsm-cli shows with whom the keys on ${name} are shared, and whether they need a quorum: ${lacking}.`;
+      return [
+        ...((await device.notes?.()) ?? []),
+        ...(hidesUsers ? [unread] : []),
+        ...((await quorums?.notes()) ?? []),
+      ];
     },
     async surroundings() {
       const ofToken = (await device.surroundings?.()) ?? {};

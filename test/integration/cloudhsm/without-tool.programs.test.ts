@@ -1,0 +1,28 @@
+/** SoftHSM stands for an old cluster on a host without cloudhsm-cli. */
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { MigrationFixture, waits } from '../../support/migration/migration-fixture.ts';
+import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
+import { folderOfTest } from '../../support/runner/test-folders.ts';
+
+test('a cluster that cannot show quorums and users can go only after a consent', async () => {
+  const dir = folderOfTest();
+  const { module, pin, conf } = makeSoftHsmToken({ dir, label: 'source', pin: 'anna:password-1' });
+  makeSoftHsmToken({ dir, label: 'target', pin });
+  const env = { SOFTHSM2_CONF: conf, PIN: pin };
+  const key = '--keygen --key-type AES:32 --label orders --id 01 --extractable --sensitive --private'.split(' ');
+  const login = ['--module', module, '--token-label', 'source', '--pin', pin];
+  execFileSync('pkcs11-tool', [...login, ...key], { env: { ...process.env, ...env }, stdio: 'ignore' });
+  const entry = (name: string): string =>
+    `  ${name}: { adapter: cloudhsm, driver: pkcs11, module: ${module}, token: ${name}, pin: { env: PIN }, tool: none }\n`;
+  const fixture = new MigrationFixture(entry('source') + entry('target'), env);
+
+  expect(waits(await fixture.migrate(4))).toEqual(['uses']);
+  const { code, stdout, stderr } = await fixture.keyferry('check');
+  console.log(stdout, stderr);
+  expect([code, stdout + stderr]).toEqual([5, expect.stringMatching(/allow_lost: "?quorum/)]);
+  expect(stdout + stderr).toContain('cloudhsm-cli');
+  fixture.describe('inputs: { allow_lost: quorum }');
+  await fixture.migrate(0);
+  await fixture.json(0, 'check');
+});
