@@ -18,6 +18,7 @@ devices: {}
 
 inputs:
   manifest: { type: path, description: "the same list of files as for reencrypt-data" }
+  allow_lost: { type: string, default: "", description: "iv:HEX for each IV that several files share, if their applications take the new IVs" }
 
 items:
   manifest: "${{ inputs.manifest }}"

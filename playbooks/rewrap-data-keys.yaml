@@ -29,6 +29,7 @@ inputs:
   manifest: { type: path, description: "the list of files, as CSV with a heading or as JSON lines" }
   allow_unwrap: { type: string, default: "", description: "an old key that gets the usage unwrap for this run, named as in the manifest" }
   allow_wrap: { type: string, default: "", description: "a new key that gets the usage wrap for this run, named as in the manifest" }
+  allow_lost: { type: string, default: "", description: "aad, if the results may lack the additional authenticated data of their rows" }
 
 items:
   manifest: "${{ inputs.manifest }}"
@@ -142,6 +143,7 @@ each:
       old-key: "${{ steps.old.key }}"
       new-key: "${{ steps.new.key }}"
       aad: "${{ item.aad }}"
+      allow-lost: "${{ inputs.allow_lost }}"
       sha256: "${{ item.sha256 }}"
       encoding: "${{ item.encoding }}"
       new-algorithm: "${{ steps.file.new_algorithm }}"

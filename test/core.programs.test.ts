@@ -44,7 +44,7 @@ function createTokens(): Record<string, string> {
 /** Returns the source files of one of keyferry's modules, or the name of a package. Test support has neither. */
 function nameOf(url: string): string[] {
   if (url.startsWith('#'))
-    return [url.endsWith('.js') ? url.replace(/^#(.*)js$/, 'src/$1ts') : `node_modules/${url.slice(1)}`];
+    return [/^#[^@].*\.js$/.test(url) ? url.replace(/^#(.*)js$/, 'src/$1ts') : `node_modules/${url.slice(1)}`];
   const path = relative(REPOSITORY, fileURLToPath(url));
   if (path.startsWith('dist/joined/')) return [];
   if (path.startsWith('dist/')) return [path.replace(/^dist(.*)js$/, 'src$1ts')];

@@ -1,7 +1,14 @@
 /** Turns a package that every migration loads into one function, which returns its exports. */
 import { buildSync } from 'esbuild';
 
-export const JOINED_PACKAGES = ['@marcbachmann/cel-js', 'commander', 'get-east-asian-width', 'xstate', 'yaml'];
+export const JOINED_PACKAGES = [
+  '@exodus/bytes/encoding-lite.js',
+  '@marcbachmann/cel-js',
+  'commander',
+  'get-east-asian-width',
+  'xstate',
+  'yaml',
+];
 
 export function packageFunction(name, root) {
   const { outputFiles } = buildSync({

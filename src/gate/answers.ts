@@ -18,6 +18,7 @@ export const CAUSES = {
   'certificates-stay': 'its certificates stay on the old device',
   'no-listed-file': 'no list names a file that is encrypted with it',
   'no-unconverted-file': 'no list names an unconverted file that it could decrypt',
+  'no-old-version': 'the old version of no converted file needs it',
   'no-result': 'it has no re-encrypted version',
   'no-escrow': 'no migration names an escrow device for it',
   'no-import': 'neither the ledger nor an open key service shows an import of it',

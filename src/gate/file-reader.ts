@@ -82,7 +82,7 @@ export async function readingWithout(
       return { reason: `its result is not in its place yet; run ${command} first` };
     }
     case 'in-place':
-      return await readingOfResult(seen, record, context);
+      return await readingOfResult(file, seen, record, context);
     case 'rewritten':
       return { reader: record.result.key };
     case 'old-again': {
@@ -113,12 +113,14 @@ async function readingOfOriginal(
 }
 
 async function readingOfResult(
+  { manifest }: ListedFile,
   seen: FileReading,
   record: ReencryptionRecord,
   { ledger, devices, owner }: OwnedContext,
 ): Promise<Reading> {
   const reason = await owner.whyUnreadable(seen, devices);
-  if (reason === null) return { reader: record.result.key, isConfirmed: !['readable', 'none'].includes(record.proof) };
+  if (reason === null)
+    return { reader: record.result.key, isConfirmed: await owner.isConfirmed(seen, record, { manifest, devices }) };
   const commit = ledger.files.writersOf([seen.path]).slice(0, 1);
   return {
     reason: `${reason}; if that key is lost for good, ${wayToOldFile(seen, commit, ledger)}`,

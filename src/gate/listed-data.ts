@@ -1,6 +1,7 @@
 /** Finds for each listed file of a key that is about to go another key that reads the file. */
 
 import { requireFiles } from '../device/built-in/built-ins.ts';
+import { hasRecordedName } from '../device/built-in/file-record.ts';
 import type { FileHistory, ManifestRows } from '../device/built-in/file-states.ts';
 import { inOrder } from '../device/in-parallel.ts';
 import { formsOfKey, formsOfName } from '../primitives/keys/key-name.ts';
@@ -25,6 +26,7 @@ import { type FirstLook, firstLook, isReadByNewKey, type Reading, readingWithout
 import { FilesByRecord } from './files-by-record.ts';
 import type { Copy } from './find-substitute.ts';
 import type { OldKey } from './old-key.ts';
+import { type OldVersions, oldVersionsOn } from './old-versions.ts';
 import { Samples } from './samples.ts';
 import { unconvertedFiles } from './unconverted-files.ts';
 
@@ -72,7 +74,8 @@ export class ListedData {
   /** Maps a manifest to the paths that runs have last read in it, or to null if no run has read it. */
   readonly #seenPaths = new Map<string, ReadonlySet<string> | null>();
   readonly #addedRows: AddedRows;
-  readonly #untried = new WeakMap<Ledger['migrations'], Map<string, Promise<readonly Untried[]>>>();
+  readonly #untried = new ByDevice<readonly Untried[]>();
+  readonly #oldVersions = new ByDevice<readonly OldVersions[]>();
 
   constructor(context: FileContext, indexes: readonly DeviceIndex[]) {
     const owner = context.fileStates ?? requireFiles(context.ledger.files.adapter).newOwner('each-time');
@@ -189,10 +192,11 @@ export class ListedData {
   async copiesForUnconverted(old: OldKey, copies: AsyncIterable<Copy> | null): Promise<readonly Copy[] | FileNeed> {
     const trials = copies && new CopyTrials(copies, this.#samples);
     const found: Copy[] = [];
-    for (const { trial, need } of await this.#untriedOn(old.record.locator.serial)) {
+    const { serial } = old.record.locator;
+    const untried = await this.#untried.get(this.#context.ledger, serial, () => this.#findUntried(serial));
+    for (const { trial, need } of untried) {
+      if (!mayDecrypt(old, trial)) continue;
       const algorithms = trial.algorithms.filter((algorithm) => keyTypeOf(algorithm) === old.record.type);
-      if (algorithms.length === 0 && trial.algorithms.length > 0) continue;
-      if (!trial.mayBeDataKey && !old.mayHaveHad('decrypt')) continue;
       const copy = await trials?.find({ ...trial, algorithms });
       if (copy === undefined) return need;
       found.push(copy);
@@ -200,16 +204,31 @@ export class ListedData {
     return found;
   }
 
-  #untriedOn(serial: string): Promise<readonly Untried[]> {
-    const { migrations } = this.#context.ledger;
-    const bySerial = this.#untried.get(migrations) ?? new Map<string, Promise<readonly Untried[]>>();
-    this.#untried.set(migrations, bySerial);
-    const known = bySerial.get(serial);
-    if (known !== undefined) return known;
-    const untried = this.#findUntried(serial);
-    bySerial.set(serial, untried);
-    untried.catch(() => bySerial.delete(serial));
-    return untried;
+  /** Returns the old versions of converted files that may need this key. Those that it has decrypted come first. */
+  async oldVersionsNeeding(old: OldKey, copies: AsyncIterable<Copy> | null): Promise<readonly OldVersions[]> {
+    const { ledger } = this.#context;
+    const { locator } = old.record;
+    const all = await this.#oldVersions.get(ledger, locator.serial, () => oldVersionsOn(locator.serial, this.#context));
+    const names = ledger.namesOf(locator);
+    const trials = copies && new CopyTrials(copies, this.#samples);
+    const hasReader = new Map<string, boolean>();
+    const lacksReader = async (forms: readonly Trial[]): Promise<boolean> => {
+      for (const trial of forms) {
+        const form = JSON.stringify(trial);
+        if (!hasReader.has(form)) hasReader.set(form, (await trials?.find(trial)) !== undefined);
+        if (!hasReader.get(form)) return true;
+      }
+      return false;
+    };
+    const [own, others]: [OldVersions[], OldVersions[]] = [[], []];
+    for (const versions of all) {
+      const isUnconfirmed = versions.doubt === 'unconfirmed';
+      if (names.some((name) => hasRecordedName(versions.original, name))) {
+        if (isUnconfirmed || (await lacksReader(versions.trials))) own.push(versions);
+      } else if (isUnconfirmed && (await lacksReader(versions.trials.filter((trial) => mayDecrypt(old, trial)))))
+        others.push(versions);
+    }
+    return [...own, ...others];
   }
 
   /** Returns the largest file of each form, because the others have the same answer. */
@@ -223,12 +242,12 @@ export class ListedData {
       if (trial.size > (forms.get(form)?.trial.size ?? -1))
         forms.set(form, { trial, need: { file: file.path, reason } });
     };
-    for await (const { file, named, isMissing } of unconvertedFiles(serial, this.#context)) {
+    for await (const { file, named, isMissing, lacksRecord } of unconvertedFiles(serial, this.#context)) {
       if (this.#hasLeftBothLists(file)) continue;
       const runs = switchingRuns(named?.decryption);
       const first = runs.length === 0 ? '' : `; a conversion first needs: ${rollbacksOf(runs)}`;
       const way = `check that row; ${adviceFor(file, { serial }, this.#context)}${first}`;
-      await add(file, isMissing ? whyMissing(file) : notYet(way));
+      await add(file, isMissing ? whyMissing(file) : lacksRecord ? WITHOUT_RECORD : notYet(way));
     }
     for (const manifest of this.#addedRows.of(serial))
       for (const [name, files] of manifest.added)
@@ -351,6 +370,31 @@ export class ListedData {
   async #isOnDevice(name: string): Promise<boolean> {
     for (const index of this.#indexes) if ((await index.named(formsOfName(name))).length > 0) return true;
     return false;
+  }
+}
+
+const WITHOUT_RECORD =
+  'nothing confirms its conversion, and its record is missing; restore the record, or test the file with its application and take it off the list';
+
+/** True if the key could decrypt a file in one of the algorithms of the trial. */
+function mayDecrypt(old: OldKey, { algorithms, mayBeDataKey }: Trial): boolean {
+  const hasType = algorithms.length === 0 || algorithms.some((algorithm) => keyTypeOf(algorithm) === old.record.type);
+  return hasType && (mayBeDataKey || old.mayHaveHad('decrypt'));
+}
+
+/** A change of a migration or of its lists ends what is known about the files of a device. */
+class ByDevice<Value> {
+  readonly #known = new WeakMap<Ledger['migrations'], Map<string, Promise<Value>>>();
+
+  get({ migrations }: Ledger, serial: string, find: () => Promise<Value>): Promise<Value> {
+    const bySerial = this.#known.get(migrations) ?? new Map<string, Promise<Value>>();
+    this.#known.set(migrations, bySerial);
+    const known = bySerial.get(serial);
+    if (known !== undefined) return known;
+    const value = find();
+    bySerial.set(serial, value);
+    value.catch(() => bySerial.delete(serial));
+    return value;
   }
 }
 

@@ -15,6 +15,7 @@ import { listedFiles } from './needs/listed-files.ts';
 import { listedUsage } from './needs/listed-usage.ts';
 import { names } from './needs/names.ts';
 import { objections } from './needs/objections.ts';
+import { oldVersions } from './needs/old-versions.ts';
 import { preparedKey } from './needs/prepared-key.ts';
 import { readableRecords } from './needs/readable-records.ts';
 import { serviceMaterial } from './needs/service-material.ts';
@@ -131,7 +132,7 @@ export const NEEDS = {
     warns: [],
     judge: names,
   }),
-  // These two needs come late, because `retire` takes a key that is open only here through step 2.
+  // These three needs come late, because `retire` takes a key that is open only here through step 2.
   applications: need({
     title: 'remaining use',
     blocks: [...WITH_SUBSTITUTE, 'bare-switch-off', ...PLANNED, 'rollback'],
@@ -143,6 +144,12 @@ export const NEEDS = {
     blocks: ['check', 'destroy', 'planned-destroy'],
     warns: [],
     judge: untriedFiles,
+  }),
+  'old-versions': need({
+    title: 'old versions of converted files',
+    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
+    warns: [],
+    judge: oldVersions,
   }),
   // This need must hide no finding of this computer, because the other computers have to learn of that too.
   objections: need({

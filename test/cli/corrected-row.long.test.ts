@@ -121,6 +121,7 @@ test.for(everyNth(2, ['vault', 'kms']))(
   'a corrected KEK keeps both old keys until the data key is right in %s',
   async (target) => {
     const fixture = new SimulatedDeks('pkcs11', target);
+    fixture.acceptResults();
     await fixture.fill('kek-', 2, { isExportable: false });
     const kek = materialsOn(fixture, 'source').get('kek-0002') ?? Buffer.of();
     const iv = randomBytes(16);
@@ -166,6 +167,7 @@ test('a digest counts in the new manifest, and after a later migration has begun
 
 test('a key that is corrected to the name of the new key is not taken for a row of the new manifest', async () => {
   const fixture = new SimulatedDeks('pkcs11', 'pkcs11');
+  fixture.acceptResults();
   await fixture.fill('kek-', 2, { isExportable: false });
   const kek = materialsOn(fixture, 'source').get('kek-0002') ?? Buffer.of();
   const iv = Buffer.alloc(16, 0xcd);

@@ -44,8 +44,9 @@ describe.each([true, false])('a saved plan (it names its project: %s)', (namesPr
 
     symlinkSync(original.dir, join(copy.dir, 'link'));
     const link = join(copy.dir, 'link');
+    // The rows have no digests, so the migration ends with a question about the results.
     await commandsIn(folderOfTest()).exitsWith(
-      0,
+      4,
       'migrate',
       join(link, PLAN),
       '-m',
@@ -53,6 +54,7 @@ describe.each([true, false])('a saved plan (it names its project: %s)', (namesPr
       '-y',
       ...CONSENTS,
     );
+    expect(existsSync(join(original.dir, 'data/a.bin.original'))).toBe(true);
   });
 
   test('does not replace the files above a migration in a subfolder', async () => {

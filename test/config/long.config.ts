@@ -22,7 +22,7 @@ const IN_ONE_PROCESS = [
   'cli/{rollback,safe-next,shared-names,starter-pairs,taken-names,unlisted-needs,usage-limits,way-back,written-files}',
   'integration/**/{after-cut-over,certified-keys}',
   'gate/{grounds,out-of-service}',
-  'integration/**/{failing-reads,layouts,luna-to-fips-cluster,reencryption-devices,tried-files}',
+  'integration/**/{failing-reads,layouts,luna-to-fips-cluster,old-versions,reencryption-devices,tried-files}',
   '{library/migration,property/listed-data,sequences/dead-ends}',
   'recovery/{failing-reads,kms-rollback,kms-rotated-proof,lost-target,rollback}',
   'stored/{conversion,release-{0f64ddba,20f977f8,5f26468d,853354b1,97c406a7,b476b39f}}',

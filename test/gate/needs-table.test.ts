@@ -207,9 +207,10 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['no computer objects', 'aes', [], '-', '-', '-', '-', '-', '-'],
     ['another computer objects', 'aes', [OBJECTED], 'objected', 'objected', 'objected', 'objected', 'objected', 'objected'],
   ],
-  // These two needs read real files. needs.long.test.ts and receipts.long.test.ts open them.
+  // These three needs read real files. needs.long.test.ts and receipts.long.test.ts open them.
   files: [['no list names a file', 'aes', [], '-', '-', '-', '-', '-', '-']],
   'untried-files': [['no list names a file', 'aes', [], '-', '-', '-', '-', '-', '-']],
+  'old-versions': [['no list names a file', 'aes', [], '-', '-', '-', '-', '-', '-']],
 };
 
 const rows = NEED_NAMES.flatMap((need) => TABLE[need].map((row) => [need, ...row] as const));

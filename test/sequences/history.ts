@@ -51,6 +51,8 @@ export interface History {
   readonly everLeft: Set<Name>;
   /** True if the operator has made the statement about unlisted data on the command line of a playbook. */
   isStatedInRun: boolean;
+  /** The words of `allow_lost` with which the operator has accepted conversions that nothing confirms. */
+  readonly acceptedResults: Set<string>;
   /** The materials that the target had at a `migrate --cut-over`. */
   readonly cutOver: Set<string>;
   /** Oldest first, without those that a rollback has withdrawn. */
@@ -77,6 +79,7 @@ export const newHistory = (): History => ({
   papers: null,
   everLeft: new Set(),
   isStatedInRun: false,
+  acceptedResults: new Set(),
   cutOver: new Set(),
   unusedStatements: [],
   planned: null,

@@ -18,8 +18,10 @@
 
 import { resolve } from 'node:path';
 import type { Said } from '../support/cli/cli-in-process.ts';
+import { offeredWords } from '../support/migration/accepted-results.ts';
 import { certify } from './certificates.ts';
 import type { Home } from './history.ts';
+import { writeMigration } from './papers.ts';
 import { commandFor, receivingHome } from './playbooks.ts';
 import type { Referee } from './referee.ts';
 import { SAVED_PLAN } from './saved-plan.ts';
@@ -82,15 +84,32 @@ export class Operator {
     const [command = '', subject = ''] = args;
     if (command === 'approval-request') return await this.#approve(home, subject);
     if (subject === 'store-certificates') certify(fixture, 'target');
-    const said = await this.#referee.keyferry(home, ASKING.includes(command) ? [...args, '--yes'] : args);
+    const said = await this.#accepting(home, ASKING.includes(command) ? [...args, '--yes'] : args);
     // For migrate, this exit code also stands for other work that people must do.
     if (said.code !== WAITING_FOR_APPROVAL || !isApproved || command === 'migrate') return said;
     return await this.#approve(home, command === 'run' ? (fixture.runs.at(-1)?.id ?? '') : subject);
   }
 
+  /** Accepts each conversion that nothing confirms, and repeats a command that has done nothing because of it. */
+  async #accepting(home: Home, args: readonly string[]): Promise<Said> {
+    const referee = this.#referee;
+    const { acceptedResults, papers } = referee.fixture.history;
+    const [command, subject = ''] = args;
+    const takesInput = papers === null && (command === 'check' || subject.startsWith('retire-keys'));
+    const consent = takesInput && acceptedResults.size > 0 ? ['-i', `allow_lost=${[...acceptedResults]}`] : [];
+    const said = await referee.keyferry(home, [...args, ...consent]);
+    const words = offeredWords(said).filter((word) => !acceptedResults.has(word));
+    if (words.length === 0) return said;
+    for (const word of words) acceptedResults.add(word);
+    referee.fixture.transcript.push(`accept ${words.join()}`);
+    if (papers !== null) writeMigration(referee.fixture, papers);
+    referee.fixture.history.hasUnseenAccident = true;
+    return command === 'migrate' ? said : await this.#accepting(home, args);
+  }
+
   async #retire(step: readonly string[], { goesOn }: { readonly goesOn: boolean }): Promise<void> {
     const args = ['retire', '--step', ...step, '--skip-blocked', '--yes', '--json'];
-    const { json } = await this.#referee.keyferry('home', args);
+    const { json } = await this.#accepting('home', args);
     const waiting = ((json.runs ?? []) as { run: string; state: string }[]).find(({ state }) => state === 'waiting');
     if (waiting === undefined) return;
     await this.sign('home', waiting.run);

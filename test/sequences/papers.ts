@@ -247,7 +247,8 @@ function manifestPath(fixture: Fixture, name: string): string {
 }
 
 export function writeMigration(fixture: Fixture, papers: Papers): void {
-  const { files, deks, keys, leave, isStated, hasTrust, hasEscrow, hasApproval, consent, otherInputs } = papers;
+  const { files, deks, keys, leave, isStated, hasTrust, hasEscrow, hasApproval, otherInputs } = papers;
+  const consent = [...papers.consent, ...fixture.history.acceptedResults];
   const onward = fixture.theme.migration?.onward;
   const trust = `${TRUST} about ${fixture.nameOf('target')} in ticket ${papers.trustTicket}`;
   const inputs = {

@@ -3,31 +3,27 @@
  * a migration can show them before the successors exist.
  */
 import { existsSync, statSync } from 'node:fs';
-import { basename } from 'node:path';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { orNull } from '../../primitives/errors/or-error.ts';
 import { isEnvelopedData } from '../../primitives/formats/encrypted-data/cms-recipient.ts';
-import { groupBy } from '../../primitives/lists-by-key.ts';
-import { GUESS_NOTE } from '../../primitives/storage/guessed-letters.ts';
+import { lacksIntegrityCheck } from '../../primitives/formats/encrypted-data/data-key.ts';
 import { Alphabets, fitsBothAlphabets, peekDataKey } from './alphabets.ts';
 import { extendedAttributes } from './extended-attributes.ts';
-import { beginningOf } from './listed/file-form.ts';
+import { beginningOf, cmsAlgorithms } from './listed/file-form.ts';
 import { recordPath } from './listed/reencrypted-file.ts';
-import { readManifest } from './manifest.ts';
 
 export async function conversionNotes(manifest: string, files: readonly SourceFile[]): Promise<readonly string[]> {
   const open = files.filter(({ path, problem }) => problem === undefined && !existsSync(recordPath(path)));
-  const notes = orNull(() => readManifest(manifest))?.isGuessed ? [`${basename(manifest)}: ${GUESS_NOTE}`] : [];
+  const notes: string[] = [];
   const add = (concerned: readonly SourceFile[], text: string): void => {
     const names = concerned.map(({ name }) => name);
     if (names.length > 0) notes.push(`${quantity(names.length, 'file')} (${firstNames(names, 3)}): ${text}`);
   };
-  const fixed = keysWithOneIv(files);
   add(
-    open.filter(({ row }) => fixed.has(row?.values.key)),
-    'all rows of the key share one IV. If the application has that IV built in, it cannot read a file that gets a new one',
+    open.filter(isUnconfirmable),
+    'nothing will confirm the conversion, so the old keys will stay until the column sha256 is filled in, or until you accept the results',
   );
   const unclear = open.filter(hasUnclearAlphabet);
   if (unclear.length > 0 && new Alphabets(manifest).of(undefined).length === 0)
@@ -39,7 +35,10 @@ export async function conversionNotes(manifest: string, files: readonly SourceFi
     open.filter(isCms),
     'the CMS recipient becomes the certificate of the successor. If the successor gets no certificate, the recipient stays',
   );
-  add(open.filter(hasOtherNames), 'other hard links keep the old content after the cut-over');
+  add(
+    open.filter(hasOtherNames),
+    'other hard links will keep the old content after the cut-over, so the old key will stay',
+  );
   if (open.length > 0 && (await extendedAttributes()) === null)
     add(
       open,
@@ -48,13 +47,10 @@ export async function conversionNotes(manifest: string, files: readonly SourceFi
   return notes;
 }
 
-function keysWithOneIv(files: readonly SourceFile[]): ReadonlySet<string | undefined> {
-  const keys = new Set<string | undefined>();
-  for (const [key, group] of groupBy(files, ({ row }) => row?.values.key)) {
-    const ivs = new Set(group.map(({ row }) => row?.values.iv?.toLowerCase()));
-    if (group.length > 1 && ivs.size === 1 && !ivs.has(undefined)) keys.add(key);
-  }
-  return keys;
+function isUnconfirmable(file: SourceFile): boolean {
+  const { sha256, algorithm = '' } = file.row?.values ?? {};
+  if (sha256 !== undefined) return false;
+  return (isCms(file) ? cmsAlgorithms(file.path, undefined) : [algorithm]).some(lacksIntegrityCheck);
 }
 
 function hasUnclearAlphabet({ path, row }: SourceFile): boolean {

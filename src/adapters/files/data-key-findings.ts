@@ -3,7 +3,6 @@ import type { Finding } from '../../device/adapter.ts';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import { type Arguments, block, note } from '../../device/kit/action.ts';
 import { canChangeTo } from '../../primitives/formats/encrypted-data/cms-recipient.ts';
-import { dataKeyAlgorithm } from '../../primitives/formats/encrypted-data/data-key.ts';
 import type { DataKeyFile } from '../../primitives/formats/encrypted-data/data-key-file.ts';
 import {
   containsIv,
@@ -12,12 +11,13 @@ import {
   paddingAdvice,
   SEVERAL_KEYS,
 } from '../../primitives/formats/encrypted-data/layout-signs.ts';
+import { AAD_LOSS, lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { isKeyRef, type KeyRef } from '../../primitives/keys/key-record.ts';
 import { isWrappedKey, type WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { whyRightsAreLost } from './access-rights.ts';
 import { newRecipient } from './cms-names.ts';
 import { cmsRefusal, DATA_KEY_NAMES, dataKeyFile, unknownAlgorithm } from './data-key-source.ts';
-import { earlierFindings, rowIn } from './earlier-result.ts';
+import { earlierFindings, ONLY_CONFIRMED, rowIn } from './earlier-result.ts';
 import {
   askOnce,
   isBetweenTokens,
@@ -56,7 +56,8 @@ export async function dataKeyResultFindings(
   if (!isWrappedKey(from) || !isKeyRef(oldKey) || !isKeyRef(newKey)) return [];
   const earlier = await earlierFindings(path, rowIn(args, oldKey, newKey), context);
   if (earlier.some(({ level }) => level !== 'note')) return earlier;
-  if (from.bytes.length === 0)
+  if (because !== null && earlier.includes(ONLY_CONFIRMED)) return earlier;
+  if (from.bytes.length === 0 || earlier.includes(ONLY_CONFIRMED))
     return [block(`it is encrypted with another key now, and ${originalPath(path)} is deleted`)];
   try {
     const isWhole = (await serviceFormatOf(context, oldKey)) !== undefined;
@@ -67,9 +68,10 @@ export async function dataKeyResultFindings(
       layoutProblem(rewrap) ??
       (await oldKeyProblem(rewrap)) ??
       (await newKeyProblem(rewrap)) ??
+      (await aadProblem(rewrap)) ??
       (await whyRightsAreLost(await versionUnder(path, oldKey, context)));
     if (problem !== null) return [block(problem)];
-    return [...earlier, ...[...(await changesOf(rewrap)), ...risksOf(rewrap, isWhole)].map((text) => note(text))];
+    return [...earlier, ...[...(await changesOf(rewrap)), exposureOf(rewrap)].map((text) => note(text))];
   } catch (error) {
     return [block(itemMessage(error))];
   }
@@ -127,6 +129,13 @@ async function newKeyProblem(rewrap: Rewrap): Promise<string | null> {
   return `${keyInWords(boundDevice(context, newKey), newKey)} cannot take this data key with ${lacking}; ${way}`;
 }
 
+/** Additional authenticated data ties a data key to its tenant or row, so that nobody can swap two of them. */
+async function aadProblem({ context, args, newKey, from, algorithm }: Rewrap): Promise<string | null> {
+  const isKept = algorithm === 'aes-gcm' || (algorithm === from.mechanism && !(await serviceFormatOf(context, newKey)));
+  if (!args.aad || isKept || lossesIn(args['allow-lost']).includes(AAD_LOSS)) return null;
+  return `with ${algorithm}, its result would not be bound to the additional authenticated data of its row; if no application relies on that, add ${AAD_LOSS} to the input allow_lost`;
+}
+
 /** The public key encrypts with any padding. So only a sample shows whether the device will open the result. */
 async function refusedPaddings(context: FilesConnection, key: KeyRef): Promise<readonly string[]> {
   const { device } = boundDevice(context, key);
@@ -143,25 +152,18 @@ async function refusedPaddings(context: FilesConnection, key: KeyRef): Promise<r
 }
 
 async function changesOf(rewrap: Rewrap): Promise<readonly string[]> {
-  const { context, args, newKey, from, file, algorithm } = rewrap;
+  const { context, newKey, from, file, algorithm } = rewrap;
   const { name } = boundDevice(context, newKey).settings;
   const changes: string[] = [];
   if ((await serviceFormatOf(context, newKey)) !== undefined)
     changes.push(`it gets the format ${algorithm}, so applications must then call ${name} to decrypt it`);
   else if (algorithm !== from.mechanism) changes.push(`applications must then decrypt it with ${algorithm} on ${name}`);
-  if (args.aad && changes.length > 0 && algorithm !== 'aes-gcm')
-    changes.push('the new ciphertext is not bound to the additional authenticated data of the row');
   if (file.recipient !== undefined && (await newRecipient(context, rewrap, file.recipient)) === undefined)
     changes.push('its CMS recipient stays the old certificate, because the new key has none');
   return changes;
 }
 
-function risksOf({ args, from: { mechanism }, because }: Rewrap, isOfService: boolean): readonly string[] {
-  const exposure =
-    because === null
-      ? 'its data key stays inside the devices'
-      : `its data key passes through the memory of this computer IN PLAINTEXT: ${because}`;
-  const isAuthenticated = isOfService || mechanism === 'aes-gcm' || dataKeyAlgorithm(mechanism)?.isAuthenticated;
-  if (isAuthenticated || args.sha256) return [exposure];
-  return [exposure, `${mechanism} does not detect a wrong key; add the SHA-256 of the data key to the manifest`];
-}
+const exposureOf = ({ because }: Rewrap): string =>
+  because === null
+    ? 'its data key stays inside the devices'
+    : `its data key passes through the memory of this computer IN PLAINTEXT: ${because}`;

@@ -28,6 +28,7 @@ import { readRegularFile, statIfThere } from '../../primitives/storage/read-file
 import { Alphabets, fitsBothAlphabets } from './alphabets.ts';
 import { recipientNames } from './cms-names.ts';
 import { askOnce, type KekRun, serviceFormatOf } from './keks.ts';
+import { ONLY_RESULT_IS_LEFT, recordWithoutOriginal } from './late-digest.ts';
 import { finishedMigration, versionUnder } from './listed/later-migration.ts';
 import { oldFilePath, readingFor, readRecord } from './listed/reencrypted-file.ts';
 
@@ -176,12 +177,16 @@ export async function dataKeyOutputs(run: KekRun, path: string, args: Arguments)
   const isNewRow = result?.isChosen === true && result.algorithm !== mechanism && describes(args, result);
   const chosen = String(args['new-algorithm'] || (isNewRow ? result.algorithm : ''));
   const [, most = 0] = dataKeyAlgorithm(mechanism)?.lengths?.(bytes.length) ?? [];
+  // In a later migration, the result of the earlier one is the old file.
+  const left = recordWithoutOriginal(await readingFor(run, path));
+  const isOnlyResult = left !== null && isKeyRef(args.key) && hasRecordedName(left.original, args.key.locator);
+  const tooLong = most > MAX_INSIDE_BYTES ? 'it is too long to go from one device to the other under RSA-OAEP' : '';
   return {
     data,
     algorithm: mechanism,
     new_algorithm: chosen,
     new_iv: Buffer.from(chosen === '' || chosen === mechanism ? data.iv : ivFor(chosen)).toString('hex'),
-    obstacle: most > MAX_INSIDE_BYTES ? 'it is too long to go from one device to the other under RSA-OAEP' : '',
+    obstacle: isOnlyResult ? ONLY_RESULT_IS_LEFT : tooLong,
   };
 }
 

@@ -19,6 +19,8 @@ import { statIfThere } from '../../primitives/storage/read-file.ts';
 import { nameProblem } from '../../primitives/storage/write-file.ts';
 import { whyOtherRecipient } from './cms-names.ts';
 import type { KekRun } from './keks.ts';
+import { ONLY_RESULT_IS_LEFT, recordWithoutOriginal } from './late-digest.ts';
+import { OTHER_DIGEST } from './listed/corrected-row.ts';
 import { isFile } from './listed/found-file.ts';
 import { finishedMigration } from './listed/later-migration.ts';
 import { statesFor } from './listed/owner.ts';
@@ -64,6 +66,11 @@ export function rowIn(args: Arguments, oldKey: KeyRef, newKey: KeyRef): BoundRow
 }
 
 const duplicate = (reason: string): Finding => ({ level: 'duplicate', reason });
+
+/** The result stays as it is, and only needs a comparison; see late-digest.ts. */
+export const ONLY_CONFIRMED = note(
+  `its data key passes through the memory of this computer IN PLAINTEXT: ${ONLY_RESULT_IS_LEFT}`,
+);
 
 /** Returns only notes if there is something to do. */
 export async function earlierFindings(path: string, row: BoundRow, run: KekRun): Promise<readonly Finding[]> {
@@ -129,9 +136,10 @@ async function judgeResult({ file, record, objection }: Result, row: BoundRow, r
   const isWaiting = file.current.state === 'ready';
   const why = (await statesFor(run).whyUnreadable(file, devices, row.sha256)) ?? (await whyOtherRecipient(run, file));
   if (why !== null) return await judgeUnusable(path, row, { record, why, isCorrected: false }, devices);
+  const isOfNewKey = hasRecordedName(record.result, row.newKey.locator);
+  if (objection === OTHER_DIGEST && isOfNewKey && recordWithoutOriginal(file) !== null) return ONLY_CONFIRMED;
   if (objection !== null) return await judgeUnusable(path, row, { record, why: objection, isCorrected: true }, devices);
-  if (hasRecordedName(record.result, row.newKey.locator))
-    return duplicate(isWaiting ? FINISHED.converted : FINISHED['in-place']);
+  if (isOfNewKey) return duplicate(isWaiting ? FINISHED.converted : FINISHED['in-place']);
   return isWaiting ? null : block(`a result under another new key has replaced it; ${rollBack(path)}`);
 }
 

@@ -13,9 +13,8 @@ import { ENCODINGS, encodingIn } from '../../primitives/formats/encrypted-data/d
 import { type Cell, type CsvRecord, csvRecords, SEPARATOR_LINE } from '../../primitives/storage/csv.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import { csvTable } from '../../primitives/storage/table.ts';
-import { decodeList } from '../../primitives/storage/text.ts';
+import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
 import { columnName, isComment, looksLikeRow, meantColumn } from './manifest-heading.ts';
-import { doubtAboutLetters } from './manifest-letters.ts';
 
 /** Enough for a million files. */
 export const MAX_MANIFEST_BYTES = 256 * 1024 * 1024;
@@ -38,8 +37,6 @@ export interface Manifest {
   /** The comment lines before the first row. */
   readonly comments?: readonly string[];
   readonly rows: readonly ManifestRow[];
-  /** Set if the file is not Unicode, so that its letters outside ASCII are a guess. */
-  readonly isGuessed?: true;
 }
 
 /** Returns the text of the manifest. `changes` maps row indexes to new cells. Other rows keep their exact text. */
@@ -89,7 +86,7 @@ export function manifestFrom(bytes: Buffer, path: string): Manifest {
   if (known?.bytes.equals(bytes)) return known.manifest;
   const manifest = parseManifest(bytes, path);
   // A comment or a title becomes a row as soon as a file has its name.
-  const dependsOnFiles = bytes.includes('#') || manifest.heading.includes('\n') || manifest.isGuessed;
+  const dependsOnFiles = bytes.includes('#') || manifest.heading.includes('\n');
   if (!dependsOnFiles && bytes.length <= MAX_KEPT_BYTES)
     parsed = [{ path, bytes, manifest }, ...parsed.filter((each) => each !== known)].slice(0, MAX_KEPT);
   return manifest;
@@ -97,19 +94,15 @@ export function manifestFrom(bytes: Buffer, path: string): Manifest {
 
 function parseManifest(bytes: Buffer, path: string): Manifest {
   const problems = new Problems();
-  const { text = '', isGuessed = false } = decodeList(bytes, path, problems, MAX_MANIFEST_BYTES) ?? {};
+  const remedy = /\.(jsonl?|ndjson)\b/i.test(basename(path)) ? 'save it as UTF-8' : SAVE_AS_CSV;
+  const text = stripByteOrderMark(decodeText(bytes, path, problems, { maxBytes: MAX_MANIFEST_BYTES, remedy }) ?? '');
   if (/^\s*\[\s*([{[\]"]|$)/.test(text)) {
     const hint = "write each object on a line of its own, for example with: jq -c '.[]' FILE";
     problems.add({ file: path, line: 1, column: 1 }, 'this is a JSON array, not JSON lines', hint);
   }
   if (problems.count === 0) {
     const manifest = /^\s*\{/.test(text) ? readJsonLines(text, basename(path)) : readCsv(text, path, problems);
-    if (problems.count === 0 && !isGuessed) return manifest;
-    if (problems.count === 0) {
-      const doubt = doubtAboutLetters(manifest.rows, path);
-      if (doubt === null) return { ...manifest, isGuessed: true };
-      throw new KeyferryError('manifest-invalid', `The manifest ${path} cannot be used: ${doubt}.`);
-    }
+    if (problems.count === 0) return manifest;
   }
   const diagnostics = problems.list();
   throw new KeyferryError('manifest-invalid', summarise(`The manifest ${path}`, diagnostics), { diagnostics });

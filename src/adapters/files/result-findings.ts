@@ -3,7 +3,7 @@
 import { open } from 'node:fs/promises';
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import type { FilesConnection } from '../../device/built-in/connection.ts';
-import { type Arguments, block, note } from '../../device/kit/action.ts';
+import { type Arguments, block } from '../../device/kit/action.ts';
 import { charactersOf, isPrintable, LEAST_TEXT_BYTES } from '../../primitives/encoding/text-form.ts';
 import {
   DATA_CIPHERS,
@@ -55,9 +55,7 @@ export async function reencryptionFindings(context: FilesConnection, args: Argum
     ...(await keyProblems(context, oldKey, algorithm, ['decrypt'], size)),
     ...(await keyProblems(context, newKey, newCipher(algorithm, newKey.locator.type), ['encrypt', 'decrypt'], size)),
   ];
-  if (reasons.length > 0) return reasons.map(block);
-  if (algorithm === 'aes-gcm' || args.sha256) return earlier;
-  return [...earlier, note('not authenticated: the manifest has no SHA-256')];
+  return reasons.length > 0 ? reasons.map(block) : earlier;
 }
 
 /** A header or a trailer is looked for in this many bytes at each end of a file. */

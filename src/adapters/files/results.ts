@@ -11,8 +11,9 @@ import type { LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.t
 import { statIfThere } from '../../primitives/storage/read-file.ts';
 import { text } from './actions/arguments.ts';
 import { named } from './artifact.ts';
-import { judgeEarlierResult, rowIn } from './earlier-result.ts';
+import { judgeEarlierResult, ONLY_CONFIRMED, rowIn } from './earlier-result.ts';
 import { withFileLock, withoutFileLock } from './file-lock.ts';
+import { confirmByDigest, ONLY_RESULT_IS_LEFT, recordWithoutOriginal } from './late-digest.ts';
 import { isFile } from './listed/found-file.ts';
 import {
   partPath,
@@ -62,15 +63,29 @@ export const alone = <T>(connection: FilesConnection, path: string, work: () => 
 export const readAlone: typeof alone = (connection, path, work) =>
   withoutFileLock(path, connection, work).catch((error: unknown) => Promise.reject(fileFailure(path, error)));
 
-/** Creates a result, unless another run has done so since the plan was made. */
+/** Creates a result, unless another run has done so since the plan was made. `mayExpose`: it may see a data key. */
 export const resultFor = (
   connection: FilesConnection,
   args: { readonly path: string; readonly 'old-key': KeyRef; readonly 'new-key': KeyRef },
   create: () => Promise<ReencryptionRecord>,
+  { mayExpose = false } = {},
 ): Promise<ActionResult> =>
   alone(connection, args.path, async () => {
     const { path } = args;
-    const finding = await judgeEarlierResult(path, rowIn(args, args['old-key'], args['new-key']), connection);
+    const row = rowIn(args, args['old-key'], args['new-key']);
+    const finding = await judgeEarlierResult(path, row, connection);
+    const waiting = finding === ONLY_CONFIRMED ? recordWithoutOriginal(await readListedFile(path)) : null;
+    if (waiting !== null) {
+      if (!mayExpose) throw changed(path, ONLY_RESULT_IS_LEFT);
+      const record = await confirmByDigest(
+        connection,
+        { path, record: waiting },
+        { key: row.newKey, sha256: row.sha256 },
+      );
+      // A rollback of this run must keep the result.
+      const { path: _path, ...outputs } = outputsOf(path, record, connection);
+      return done(outputs);
+    }
     if (finding === null || finding.level === 'note') return done(outputsOf(path, await create(), connection));
     const { state, record } = (await readListedFile(path)).current;
     if (finding.level !== 'duplicate' || state !== 'ready') throw changed(path, finding.reason);

@@ -86,6 +86,8 @@ export interface ReencryptionRecord {
   readonly proof: 'gcm-tag' | 'key-wrap' | 'sha256' | 'readable' | 'none';
   /** True if the result has got the ACL and the extended attributes of the old file. */
   readonly hasRights?: true;
+  /** True if the old file had further hard links at the cut-over. Absent in records of releases up to 0.7.0. */
+  readonly hadOtherLinks?: true | undefined;
   /** True if only a data key in the file was rewrapped. */
   readonly isDataKey?: true;
   /**
@@ -147,6 +149,9 @@ export const isNameOf = (
   { key, formerKeys }: Pick<Encryption, 'key' | 'formerKeys'>,
 ): boolean =>
   name !== undefined && (hasName(key, name) || formerKeys?.some((former) => hasName(former, name)) === true);
+
+/** True if a wrong row would have made the conversion fail. */
+export const isProven = ({ proof }: ReencryptionRecord): boolean => proof !== 'none' && proof !== 'readable';
 
 /** Returns the records of the migrations before this one, newest first. */
 export function earlierRecords({ earlier }: ReencryptionRecord): readonly ReencryptionRecord[] {

@@ -27,6 +27,10 @@ export interface FileStates {
   stateOf(file: FileReading, question: StateQuestion): Promise<FileState>;
   /** Returns null only if the new key, as it is on its device, reads the result that waits or is in place. */
   whyUnreadable(file: FileReading, devices: OpenDevices, sha256?: string): Promise<string | null>;
+  /** True if a tag or a digest shows that this conversion of the file has found the right plaintext. */
+  isConfirmed(file: FileReading, conversion: ReencryptionRecord, question: StateQuestion): Promise<boolean>;
+  /** True if the old version of this conversion may still exist under a name that no list has. */
+  hasOtherLinks(file: FileReading, conversion: ReencryptionRecord): boolean;
   /** True if a cut-over would write another row for this file into the new manifest. Ask for its state first. */
   isNewRowBehind(file: FileReading, manifest: string): boolean;
   /** Returns null unless a replaced version of this manifest may hold something that the manifest lacks. */
@@ -103,6 +107,10 @@ export interface ManifestRows {
   readonly problem: string | null;
   /** Maps each name in the column `key` to its rows. */
   readonly byName: ReadonlyMap<string, readonly ManifestEntry[]>;
+  /** The names in the column `key` that have a row whose conversion nothing will confirm. */
+  readonly namesWithoutDigest: ReadonlySet<string>;
+  /** The IVs that several rows have, in lower-case hex. */
+  sharedIvs(): ReadonlySet<string>;
   /** Returns the names in the column `key` that have one of these forms of `formsOfKey`. */
   namesOf(forms: readonly string[]): ReadonlySet<string>;
   /** True if one of these rows is not in the manifest, or has another key there. */

@@ -1,10 +1,7 @@
 /** Another computer of the same database can have other lists, files or logins, so its objections hold here too. */
-import type { Finding } from '../../records/ledger/findings.ts';
+import { holdsUpOnlyDestruction } from '../../records/ledger/findings.ts';
 import { type Answer, notConcerned, open } from '../answers.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
-
-/** `retire` takes a key with one of these findings through step 2, on any computer. */
-const AGAINST_DESTRUCTION: readonly Finding[] = ['in-use', 'untried-data'];
 
 export async function objections({ context: { ledger }, question, kind, substitute }: KeyAtRisk): Promise<Answer> {
   const { others } = ledger;
@@ -13,6 +10,6 @@ export async function objections({ context: { ledger }, question, kind, substitu
     return open('unknown-needs', `another computer may need it (${others.problem.message} ${others.problem.hint})`);
   const seenAt = 'seenAt' in substitute ? substitute.seenAt : undefined;
   const all = await Promise.all(ledger.namesOf(locator).map((name) => others?.against(name, seenAt) ?? []));
-  const objection = all.flat().find(({ finding }) => kind !== 'retire' || !AGAINST_DESTRUCTION.includes(finding));
+  const objection = all.flat().find(({ finding }) => kind !== 'retire' || !holdsUpOnlyDestruction(finding));
   return objection === undefined ? notConcerned('no-objection') : open('objected', objection.reason);
 }

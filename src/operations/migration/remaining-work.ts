@@ -55,7 +55,8 @@ export class RemainingWork {
     const unexplained = this.#own.flatMap(({ object, obstacle }) => (obstacle === undefined ? object : []));
     this.#work = work;
     this.#planned = [...stageTasks.inputs, ...options];
-    this.#lacksOption = options.length > 0 || planned.statuses.some(awaitsRecipient);
+    this.#lacksOption =
+      options.length > 0 || planned.statuses.some((each) => awaitsRecipient(each) || each.hasSharedIv);
     this.#remarks = {
       certificates: [
         ...ignoredFiles(planned),

@@ -7,7 +7,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { markClaims } from '../../records/journal/device-claims.ts';
 import type { KeyView } from '../../records/ledger/entry.ts';
-import { FINDINGS } from '../../records/ledger/findings.ts';
+import { FINDINGS, holdsUpOnlyDestruction } from '../../records/ledger/findings.ts';
 import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
@@ -209,7 +209,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const isReady = ({ result }: CheckedKey): boolean =>
     FINDINGS[result.finding].mayGo ||
     result.finding === 'in-use' ||
-    (result.finding === 'untried-data' && options.step !== 3);
+    (holdsUpOnlyDestruction(result.finding) && options.step !== 3);
   const needed = own.filter((object) => !isReady(object));
   const ready = own.filter(isReady).map(({ key }) => key);
   const encrypting = new Set(own.flatMap(({ key, result }) => (result.hasEncryptingPublicKey ? key : [])));

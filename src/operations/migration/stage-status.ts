@@ -18,6 +18,8 @@ export interface StageStatus {
   readonly exposesPlaintext: boolean;
   /** The number of CMS messages that wait for the certificate of their new recipient. */
   readonly waitingMessages: number;
+  /** True if files that share an IV wait for the consent to new ones. */
+  readonly hasSharedIv: boolean;
   /** The names of the files in the folder of certificates that are no certificates. */
   readonly strayFiles: readonly string[];
 }
@@ -32,6 +34,7 @@ export function stageStatus(stage: StageName, { head, items }: Plan, pin?: Pin):
     isRefused: head.blocks.length > 0,
     exposesPlaintext: head.exposesPlaintext,
     waitingMessages: items.filter((item) => hasCause(item, 'awaits-recipient')).length,
+    hasSharedIv: items.some((item) => hasCause(item, 'shared-iv')),
     strayFiles: items.filter((item) => hasCause(item, 'no-certificate')).map(itemName),
   };
 }

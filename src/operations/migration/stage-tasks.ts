@@ -4,11 +4,11 @@ import { listedName } from '../../plan/selection/listed-keys.ts';
 import { isConverting } from '../../playbook/stages.ts';
 import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
-import { hasCause } from '../../records/plans/causes.ts';
+import { causeIn, hasCause } from '../../records/plans/causes.ts';
 import { namedKey, namedSuccessorIn } from '../../records/plans/key-list.ts';
 import { isLostUse } from '../../records/plans/lost-uses.ts';
 import type { Plan, PlanItem } from '../../records/plans/model.ts';
-import { type BlockedKey, consentTasks, inputTasks, lossTasks } from '../status/command-tasks.ts';
+import { type BlockedKey, consentTasks, inputTasks, lossTasks, sharedIvTasks } from '../status/command-tasks.ts';
 import type { Task } from '../status/tasks.ts';
 import type { Stage } from './stage.ts';
 import type { GivenConsents } from './stage-status.ts';
@@ -33,6 +33,7 @@ export class StageTasks {
   readonly #escrowed = new Set<string>();
   readonly #allowedLosses: readonly string[];
   readonly #lost = new Set<string>();
+  readonly #sharedIvs: string[] = [];
   #weakened = 0;
   /** The number of keys whose named successors exist, so that the plans adopt them. */
   adopting = 0;
@@ -57,6 +58,7 @@ export class StageTasks {
 
   #addBlocked(item: PlanItem): void {
     const { source, causes = [] } = item;
+    this.#sharedIvs.push(...(causeIn(item, 'shared-iv')?.values ?? []));
     // No input lifts the refusal of a type.
     if (source.kind !== 'key' || hasCause(item, 'refused-type')) return;
     const name = namedKey(source.record);
@@ -80,7 +82,7 @@ export class StageTasks {
   }
 
   get inputs(): readonly Task[] {
-    return inputTasks([...this.#blocked.values()].flat());
+    return [...inputTasks([...this.#blocked.values()].flat()), ...sharedIvTasks(this.#sharedIvs)];
   }
 
   /** After the runs, the check names the uses that are really lost. */
@@ -131,5 +133,5 @@ export function optionTasks(
 /** A cut-over that was planned before its files does not know yet which of them will lack a result. */
 function hasBlockedFile(cutOver: StageStatus, stages: readonly StageStatus[]): boolean {
   const plans = cutOver.state === 'later' ? stages.filter(({ stage }) => isConverting(stage)) : [cutOver];
-  return plans.some(({ state, summary }) => state !== 'later' && summary.block > 0);
+  return cutOver.hasSharedIv || plans.some(({ state, summary }) => state !== 'later' && summary.block > 0);
 }

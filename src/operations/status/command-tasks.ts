@@ -18,6 +18,10 @@ export const unlistedTasks = (objects: readonly TaskObject[]): readonly Task[] =
 export const lossTasks = (count: number, lostUses: readonly string[]): readonly Task[] =>
   lostUses.length === 0 ? [] : [newTask('uses', { isDue: false, count, values: lostUses })];
 
+/** `words` has the consent that each blocked file needs. */
+export const sharedIvTasks = (words: readonly string[]): readonly Task[] =>
+  words.length === 0 ? [] : [newTask('shared-iv', { count: words.length, values: [...new Set(words)] })];
+
 export interface BlockedKey {
   readonly input: 'subject' | 'usage' | 'hash' | 'lost-certificates' | 'lost-restrictions';
   /** The values of the input that would lift the block. */
@@ -94,6 +98,7 @@ const OWN_WAITS: readonly TaskKind[] = [
   'guessed-hash',
   'uses',
   'changed-certificates',
+  'old-versions',
   'trust',
 ];
 

@@ -12,13 +12,14 @@ import {
 import { isAesCipher } from '../../gate/needs/unlisted-data.ts';
 import { ROUTES } from '../../playbook/shipped.ts';
 import { allowedChanges, isAllowedChange } from '../../primitives/keys/certificate-changes.ts';
+import { formsOfKey } from '../../primitives/keys/key-name.ts';
 import { canReadData } from '../../primitives/keys/key-record.ts';
 import type { Objection } from '../../records/ledger/entry.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import { isSigner, isTrustedDirectly } from '../../records/ledger/trust-rule.ts';
-import { lacksCutOver } from '../../records/plans/causes.ts';
+import { consentWordsIn, lacksCutOver } from '../../records/plans/causes.ts';
 import { awaitsConversion, type FollowedMigration } from './followed-migration.ts';
 import type { OpenKey, OpenObject } from './open-objects.ts';
 import type { TaskKind } from './tasks.ts';
@@ -90,6 +91,12 @@ function dueTask(object: OpenObject, files: Files, context: Context): TaskKind |
     case 'uses':
       if (objection.lost === undefined) return 'decision';
       return !isTried && objection.lost.every((use) => choices.allowedLosses?.includes(use)) ? 'compare' : 'uses';
+    case 'old-versions':
+      // Applications can test the results only after the cut-over.
+      if (context.attempt?.lacksOption) return null;
+      return !isTried && consentWordsIn(objection.cause).every((word) => choices.allowedLosses?.includes(word))
+        ? 'compare'
+        : task;
     case 'guessed-hash':
       return !isTried && (choices.listedHashOf(object.name) ?? choices.hmacHash) !== undefined ? 'compare' : task;
     case 'data':
@@ -182,6 +189,15 @@ function* fileNeeds({ hasArrived }: OpenObject, { old, exposed, ready }: Files):
     yield { kind: 'file-cut-over', isDue: ready.length > 0, files: [...old, ...ready] };
 }
 
+/** A consent covers no later conversion. Only the gate knows whether it covers the finished ones. */
+function lacksDigests({ view: { locator } }: OpenKey, { old, ready }: Files, { ledger, migration }: Context): boolean {
+  const hasConsent = migration.choices.allowedLosses?.some((word) => word.startsWith('unconfirmed:'));
+  if (hasConsent && old.length + ready.length === 0) return false;
+  return ledger
+    .manifestsOf(locator.serial)
+    .some((rows) => [...rows.namesOf(formsOfKey(locator))].some((name) => rows.namesWithoutDigest.has(name)));
+}
+
 function* statementNeeds({ name, key, hasArrived }: OpenObject, files: Files, context: Context): Iterable<Need> {
   if (key === undefined) return;
   const { ledger, migration } = context;
@@ -189,6 +205,7 @@ function* statementNeeds({ name, key, hasArrived }: OpenObject, files: Files, co
   const { view, entry } = key;
   const later = (kind: TaskKind): Need => ({ kind, isDue: false });
   if (key.lacksHash) yield later('guessed-hash');
+  if (files.hasAny && lacksDigests(key, files, context)) yield later('old-versions');
   if (!key.isReplaced) {
     // An exportable copy on the escrow device can read the old data too.
     const lacksReader = readsOnlyOwnFormat(from, to) && choices.escrow === undefined;

@@ -1,6 +1,7 @@
 /** Collects the needs of all open objects into the tasks of a migration. */
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
+import { consentWordsIn } from '../../records/plans/causes.ts';
 import { type Context, type Need, needsOf } from './object-needs.ts';
 import type { OpenKey, OpenObject } from './open-objects.ts';
 import { mergeTasks, newTask, type Task, type TaskKind, type TaskObject } from './tasks.ts';
@@ -107,7 +108,11 @@ class Tally {
   }
 
   add({ name, label, hasArrived, objection, key }: OpenObject, { kind, isDue, files }: Need): void {
-    const isTelling = objection !== null && (objection.finding !== 'only-here' || objection.blocked !== undefined);
+    const isTelling =
+      objection !== null &&
+      (kind === 'old-versions'
+        ? objection.finding === 'old-version'
+        : objection.finding !== 'only-here' || objection.blocked !== undefined);
     if (isTelling && this.#example.reason === '')
       this.#example = { label, reason: objection.blocked ?? objection.reason };
     if (kind === 'certificates' && key !== undefined && !signsRequest(key)) this.#withoutRequest.push(label);
@@ -121,7 +126,8 @@ class Tally {
     const noun = key === undefined ? 'object' : 'key';
     if (files === undefined) this.#amounts[noun] = (this.#amounts[noun] ?? 0) + 1;
     else this.#amounts.file = this.#paths.size;
-    for (const use of objection?.lost ?? []) this.#lost.add(use);
+    const words = kind === 'old-versions' ? consentWordsIn(objection?.cause) : objection?.lost;
+    for (const word of words ?? []) this.#lost.add(word);
     if (objection?.changed === undefined) return;
     const names = objection.changed.join(',');
     const first = this.#changed.get(names);
@@ -142,7 +148,7 @@ class Tally {
   taskOf(kind: TaskKind): Task {
     this.#keepFirst();
     const hasReason =
-      ['decision', 'rollover', 'other-hash', 'other-usage', 'not-prepared-key'].includes(kind) &&
+      ['decision', 'rollover', 'other-hash', 'other-usage', 'not-prepared-key', 'old-versions'].includes(kind) &&
       this.#example.reason !== '';
     const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
     const remarks = hasReason ? [remark] : [];
@@ -158,7 +164,7 @@ class Tally {
       count: this.#count,
       objects: this.#objects,
       amounts: this.#amounts,
-      values: kind === 'uses' ? [...this.#lost] : [],
+      values: kind === 'uses' || kind === 'old-versions' ? [...this.#lost] : [],
       remarks,
       ...(kind === 'changed-certificates' && this.#changes()),
     });

@@ -10,7 +10,7 @@ import { labelText } from '../../primitives/keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { NAMED_OBJECTS } from './open-work.ts';
-import { TASK_KINDS, type Task, type TaskObject } from './tasks.ts';
+import { TASK_KINDS, type Task, type TaskKind, type TaskObject } from './tasks.ts';
 
 /** Tells how the operator calls `migrate`. */
 export interface Invocation {
@@ -28,9 +28,11 @@ export function migrateCommand({ wave, planFile }: Invocation): string {
   return `migrate ${quotedPath(planFile)}`;
 }
 
+const LOSSES: readonly TaskKind[] = ['uses', 'lost-restrictions', 'shared-iv', 'old-versions'];
+
 export function withRemedies(tasks: readonly Task[], migration: FollowedMigration, how: Invocation): readonly Task[] {
   // The file can have only one line for allow_lost, so each task offers the same one.
-  const losses = tasks.flatMap(({ kind, values }) => (kind === 'uses' || kind === 'lost-restrictions' ? values : []));
+  const losses = tasks.flatMap(({ kind, values }) => (LOSSES.includes(kind) ? values : []));
   const edits = tasks.map((task) => additionsFor(task, migration, losses));
   // While the manifest is commented out, an active statement would release keys that its files still need.
   const offersManifest = edits.flat().some(({ name }) => name === 'data' || name === 'deks');
@@ -86,7 +88,10 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
     case 'lost-certificates':
       return [{ section: 'inputs', name: 'without_certificates', value: 'true', isChoice: true }];
     case 'lost-restrictions':
+    case 'shared-iv':
+    case 'old-versions':
     case 'uses': {
+      if (task.kind === 'old-versions' && task.values.length === 0) return [];
       const value = JSON.stringify([...new Set([...(choices.allowedLosses ?? []), ...losses])].join(','));
       return [{ section: 'inputs', name: 'allow_lost', value, isChoice: true }];
     }

@@ -95,9 +95,15 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   certificates,
   'changed-certificates': (task) =>
     `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so they do not count.`,
+  'shared-iv': ({ count }) =>
+    `${quantity(count, 'listed file')} ${count === 1 ? 'shares its IV with another one' : 'share an IV'}, and the cut-over gives each a new one. An application with a built-in IV would then read wrong data. If the applications take their IVs from the new manifest, accept that with allow_lost. Otherwise let them convert these files, and remove the rows.`,
   'file-cut-over': (task, { to }) =>
     `When the applications change to "${to.name}", put ${quantity(task.amounts.file ?? 0, 're-encrypted file')} in place with --cut-over.`,
   data: oldData,
+  'old-versions': (task) =>
+    task.values.length > 0
+      ? `The old versions of converted files may still need ${which(task, 'key')}.`
+      : `Nothing will confirm the conversion of the files under ${which(task, 'key')}, so the old keys will stay. Fill in the column sha256, or accept the results with allow_lost when the applications have read them.`,
   format: otherFormat,
   trust,
   'cut-over': (task, { from, to }) =>
@@ -129,6 +135,8 @@ export const BRIEF: Readonly<Partial<Record<string, string>>> = {
   certificates: 'new certificates',
   'file-cut-over': 'the --cut-over of the files',
   data: 'a list of the data under replaced keys',
+  'shared-iv': 'consent to new IVs for files that share one',
+  'old-versions': 'a sha256 for each converted file, or consent to results that nothing confirms',
   format: 'a statement about data that the copies cannot read',
   trust: 'statements that verifiers trust the new keys',
   'cut-over': 'the --cut-over of the applications',

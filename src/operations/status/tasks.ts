@@ -45,8 +45,10 @@ const KINDS = {
   decision: { who: 'owners', wait: 'decision' },
   certificates: { who: 'certificate-authority', wait: 'certificates' },
   'changed-certificates': { who: 'owners', wait: 'certificates' },
+  'shared-iv': { who: 'owners', wait: 'decision' },
   'file-cut-over': { who: 'operator', wait: 'cut-over', option: 'cut-over' },
   data: { who: 'owners', wait: 'data', isStatement: true },
+  'old-versions': { who: 'owners', wait: 'data', isStatement: true },
   format: { who: 'owners', wait: 'data', isStatement: true },
   trust: { who: 'owners', wait: 'trust', isStatement: true },
   'cut-over': { who: 'operator', wait: 'cut-over', option: 'cut-over' },
@@ -83,7 +85,7 @@ export interface Task {
   readonly objects: readonly TaskObject[];
   /** For plaintext and the cut-over: maps `key`, `object` and `file` to the number that the consent covers. */
   readonly amounts: Readonly<Record<string, number>>;
-  /** The lost uses for `uses`, the choices for `usage`, and the differences for `changed-certificates`. */
+  /** The words for `allow_lost`, the choices for `usage`, or the differences for `changed-certificates`. */
   readonly values: readonly string[];
   /** For `certificates`: true if none of the successors can sign a CSR. */
   readonly hasNoRequests?: boolean;

@@ -8,7 +8,6 @@ import { underFormerNames } from '../../primitives/keys/renames.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { nearest } from '../../primitives/schema/nearest.ts';
-import { GuessedNames } from '../../primitives/storage/guessed-letters.ts';
 import type { TrustStatement } from '../../records/ledger/current-migration.ts';
 import {
   type KeyList,
@@ -145,18 +144,8 @@ export function listedKeys(
         withPlace(row, { newName: label === undefined ? undefined : { label }, wave, columns }),
       );
   }
-  if (list.isGuessed) problems.push(...doubtfulLabels(list.rows, [...present, ...(objects ?? [])]));
   if (mistakes > MAX_PROBLEMS) problems.push(`${mistakes - MAX_PROBLEMS} more rows of ${list.file} have mistakes`);
   return { found: withHalves(found, present), problems, hasOtherRows };
-}
-
-/** A row with an id does not depend on the letters of its label. */
-function doubtfulLabels(rows: readonly KeyRow[], objects: readonly NamedObject[]): readonly string[] {
-  const names = new GuessedNames(
-    rows.map(({ name, label = name, id, place }) => ({ name: label ?? '', place, isCertain: Boolean(id) })),
-  );
-  const doubts = objects.flatMap(({ label }) => names.doubtAbout(Buffer.from(label, 'hex').toString()) ?? []);
-  return [...new Set(doubts)].slice(0, MAX_PROBLEMS);
 }
 
 const withPlace = (row: KeyRow, listing: Listing): Listing =>

@@ -11,7 +11,6 @@ import { readHash } from '../../primitives/keys/hmac-hash.ts';
 import { labelHex, labelText } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
-import { GUESS_NOTE, hasGuessedLetter, SAVE_AS_UTF8 } from '../../primitives/storage/guessed-letters.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import {
   cellAddress,
@@ -24,7 +23,7 @@ import {
   type TableCell,
   type TableRow,
 } from '../../primitives/storage/table.ts';
-import { decodeList } from '../../primitives/storage/text.ts';
+import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
 import {
   areNumbered,
   isHashColumn,
@@ -99,8 +98,6 @@ interface Reading {
   readonly problems: Problems;
   /** Parts of sentences, each about something that people may not expect from a look at the list. */
   readonly notes: string[];
-  /** See `ListText`. */
-  isGuessed: boolean;
 }
 
 /** Rejects with `file-unreadable`, or `manifest-invalid` with every mistake. */
@@ -109,7 +106,7 @@ export async function readKeyList(
   { sheet, wave }: ListChoice,
 ): Promise<Extract<KeyList, { file: string }>> {
   const problems = new Problems();
-  const reading: Reading = { file, problems, notes: [], isGuessed: false };
+  const reading: Reading = { file, problems, notes: [] };
   const start = { file, line: 1, column: 1 };
   const table = await tableOf(readNamedFile(file, 'The list of keys', MAX_BYTES), sheet, reading);
   const rows = table === null ? [] : rowsOf(table, reading);
@@ -122,8 +119,7 @@ export async function readKeyList(
   if (lines.length > 0)
     reading.notes.push(`the wave ${wave} leaves out the rows without a wave: ${namesAndMore(lines, MAX_NAMED_ROWS)}`);
   const notes = reading.notes.map((note) => `${basename(file)}: ${note}`);
-  if (problems.count === 0)
-    return { file: basename(file), sheet, rows, wave, notes, ...(reading.isGuessed && { isGuessed: true }) };
+  if (problems.count === 0) return { file: basename(file), sheet, rows, wave, notes };
   const diagnostics = problems.list();
   const hint = 'Correct the list. Nothing was changed.';
   throw new KeyferryError('manifest-invalid', summarise(`The list ${file}`, diagnostics), { diagnostics, hint });
@@ -176,11 +172,10 @@ async function tableOf(
     return found.table ?? refuse(NO_HEADING, ADD_HEADING);
   }
   if (sheet !== undefined) return refuse(`the file is no workbook, so it has no sheet ${sheet}`, 'leave out the sheet');
-  const decoded = decodeList(bytes, file, problems, MAX_BYTES);
+  const remedy = `${SAVE_AS_CSV}, or give the workbook (xlsx) itself`;
+  const decoded = decodeText(bytes, file, problems, { maxBytes: MAX_BYTES, remedy });
   if (decoded === undefined) return null;
-  const { text } = decoded;
-  reading.isGuessed = decoded.isGuessed;
-  if (decoded.isGuessed) notes.push(GUESS_NOTE);
+  const text = stripByteOrderMark(decoded);
   const lines = text.split('\n').map((line, index) => [{ text: line.trim(), line: index + 1, column: 1 }]);
   const rows = lines.filter(([cell]) => cell?.text !== '');
   const isTable = (row: TableRow): boolean => row.some((cell) => /[,;\t]/.test(cell.text) && !isPkcs11Uri(cell.text));
@@ -195,11 +190,12 @@ async function tableOf(
 }
 
 const NO_HEADING = 'no heading has the column label or id';
+const SHOW_OR_DELETE = 'show the row if its key shall move, and delete it otherwise';
 const ADD_HEADING = 'begin the table with a row such as: label,new-label,wave';
 
 function rowsOf(
-  { heading, columns, rows, titleRows }: Table<Columns | null>,
-  { file, problems, notes, isGuessed }: Reading,
+  { heading, columns, rows, titleRows, hidden }: Table<Columns | null>,
+  { file, problems, notes }: Reading,
 ): KeyRow[] {
   const refuse = ({ line, column }: TableCell, message: string, hint?: string): undefined =>
     void problems.add({ file, line, column }, message, hint);
@@ -239,6 +235,10 @@ function rowsOf(
       ? at === 0
       : known.has(at) || hasStatements(heading[at]?.text) || [successorAt, hashAt, usageAt, preparedAt].includes(at);
   const unread: string[] = [];
+  // A hidden id or class only tells keys apart.
+  for (const [at, cell] of heading.entries())
+    if (hidden?.hasColumn(at + 1) && isDecisive(at) && at !== columns?.id && at !== columns?.class)
+      refuse(cell, `the column ${cell.text} is hidden, so it is not clear whether it counts`, 'show it, or delete it');
   // The list from `survey` has an empty column for waves. A script may add its own column after it.
   const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
   for (const [at, { text }] of heading.entries()) {
@@ -272,9 +272,17 @@ function rowsOf(
 
   const keyRows = [...rows].flatMap((cells): KeyRow[] => {
     const [first] = cells;
+    if (first !== undefined && hidden?.lines.has(first.line)) {
+      refuse(
+        first,
+        `row ${first.line} is hidden or filtered out, so it is not clear whether it counts`,
+        SHOW_OR_DELETE,
+      );
+      return [];
+    }
     const long = cells.find(({ text }) => text.length > MAX_CELL_CHARACTERS);
     if (long !== undefined) refuse(long, `the cell is longer than ${MAX_CELL_CHARACTERS} characters`);
-    const flawed = cells.filter(({ flaw }, at) => flaw !== undefined && isDecisive(at));
+    const flawed = cells.filter(({ flaw }, at) => flaw !== undefined && (isDecisive(at) || at === lastWave));
     for (const cell of flawed) refuseFlaw(cell);
     if (first === undefined || long !== undefined || flawed.length > 0) return [];
     for (const [at, cell] of cells.entries())
@@ -294,10 +302,6 @@ function rowsOf(
     if (newLabel !== undefined && labelText(labelHex(newLabel)) === undefined)
       refuse(cell('newLabel') ?? first, 'the new label has a line break or another control character');
     const successor = cells[successorAt];
-    // No existing key can show whether the letters of these names are right.
-    for (const name of isGuessed ? [cell('newLabel'), successor] : [])
-      if (name !== undefined && hasGuessedLetter(name.text))
-        refuse(name, `the file is not UTF-8, so keyferry can only guess the letters of ${name.text}`, SAVE_AS_UTF8);
     if (successor?.storedAs !== undefined)
       refuse(successor, `a spreadsheet has turned the name into the ${successor.storedAs} ${successor.text}`, AS_TEXT);
     const hash = cells[hashAt];

@@ -3,6 +3,7 @@
  * steps cannot do this, because they know neither the manifest nor the migration.
  */
 
+import { basename } from 'node:path';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import {
@@ -16,6 +17,7 @@ import {
 import type { FileHistory, FileStates } from '../../device/built-in/file-states.ts';
 import { refOn } from '../../device/proof/material.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import { skipFor } from '../../records/plans/causes.ts';
 import { migrationOf } from '../../records/plans/model.ts';
@@ -52,12 +54,33 @@ interface Subject {
 }
 
 async function beforeCutOver({ listed, file, manifest }: Subject, context: PreviewContext): Promise<FileVerdict> {
-  if (file.latest === null) return {};
+  if (file.latest === null) return judgeIv({ listed, file, manifest }, context);
   const ofDevice = judgeDevice(listed, file.latest, context);
   if (ofDevice !== null) return ofDevice;
   const state = await ownerIn(context).stateOf(file, { manifest, devices: context.devices });
   if ('reason' in state) return { problem: `${listed.place}: ${state.reason}` };
+  if (state.name === 'converted') return judgeIv({ listed, file, manifest }, context);
   return state.name === 'rewritten' ? { done: FINISHED.rewritten } : {};
+}
+
+/** Files share an IV if their application has it built in. With another IV, CBC spoils the first block silently. */
+function judgeIv({ listed, file, manifest }: Subject, context: PreviewContext): FileVerdict {
+  const { record } = file.current;
+  const migrations = context.gate?.ledger.migrations ?? [];
+  const own = migrations.filter((each) => each.manifest?.path === manifest || each.deks?.path === manifest);
+  const iv = listed.row?.values.iv?.toLowerCase() ?? '';
+  // Without a result, the first plan looks ahead. A data key usually keeps its IV, and a whole file never does.
+  const getsNewIv =
+    record === null ? own.some((each) => each.manifest?.path === manifest) : ![iv, ''].includes(record.result.iv);
+  if (!getsNewIv || !ownerIn(context).manifestAt(manifest)?.sharedIvs().has(iv)) return {};
+  const word = `iv:${iv}`;
+  const written = own.flatMap(({ choices }) => choices?.allowedLosses ?? []);
+  if ([...lossesIn(context.planScope.inputs.allow_lost), ...written].includes(word)) return {};
+  const reason =
+    `${listed.place}: it shares its IV with other files, and an application with a built-in IV cannot read its result; ` +
+    `if the applications take their IVs from ${basename(manifest)}.new, add ${word} to the input allow_lost; ` +
+    'otherwise let the application convert the file, and remove its row';
+  return { problem: { level: 'block', reason, cause: 'shared-iv', values: [word] } };
 }
 
 async function beforeConversion(subject: Subject, context: PreviewContext): Promise<FileVerdict> {

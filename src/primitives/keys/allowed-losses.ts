@@ -14,18 +14,25 @@ export const SIGNATURE_LOSS = 'signature';
 /** With this consent, a copy may be retired in favour of its original, because the applications return to that. */
 export const COPY_LOSS = 'copy';
 
+/** With this consent, a rewrapped data key may lose its tie to additional authenticated data. */
+export const AAD_LOSS = 'aad';
+
 export const LOSS_NAMES: readonly string[] = [
   ...RESTRICTION_NAMES,
   ...USAGE_ATTRIBUTES,
   'sign-recover',
   HMAC_TYPE,
+  AAD_LOSS,
   SIGNATURE_LOSS,
   COPY_LOSS,
   NAME_LOSS,
 ];
 
-/** `user:NAME` stands for a user with whom the old key is shared. */
-const NAME = `(${LOSS_NAMES.join('|')}|user:[^, ]+)`;
+/**
+ * `user:NAME` stands for a user with whom the old key is shared, and `iv:HEX` for an IV that several files share. The
+ * other two have the code of particular conversions; see gate/old-versions.ts.
+ */
+const NAME = `(${LOSS_NAMES.join('|')}|(user|iv|unconfirmed|hard-links):[^, ]+)`;
 export const LOSSES_PATTERN = `^(${NAME}(, *${NAME})*)?$`;
 
 export const lossesIn = (text: unknown): readonly string[] =>

@@ -1,7 +1,8 @@
 /** Files in the state directory that only grow, with one fact in each line. Errors are KeyferryErrors. */
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { blocksOfFile, declaredEncoding } from './read-file.ts';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
+import { blocksOfFile } from './read-file.ts';
 import { createPrivateFile, fileError } from './write-file.ts';
 
 /** Decodes the blocks of a long text, and yields it in parts of whole lines. */
@@ -9,7 +10,7 @@ export function* partsOf(blocks: Iterable<Uint8Array>): Iterable<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   let rest = '';
   for (const block of blocks) {
-    decoder ??= new TextDecoder(declaredEncoding(block));
+    decoder ??= new TextDecoder(getBOMEncoding(block) ?? undefined);
     const text = decoder.decode(block, { stream: true });
     const end = text.lastIndexOf('\n') + 1;
     if (end > 0) yield rest + text.slice(0, end);

@@ -14,6 +14,7 @@ import {
   statSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js';
 import { PEM_LABEL, pemBlock, pemLabelOf } from '../encoding/pem.ts';
 import { contentLines } from '../encoding/text-form.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -98,14 +99,8 @@ export function readNamedFile(path: string, what = 'The file', maxBytes?: number
   }
 }
 
-/** Returns the encoding that a byte order mark at the beginning declares. Some Windows programs save text as UTF-16. */
-export function declaredEncoding([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if (first === 0xff && second === 0xfe) return 'utf-16le';
-  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
-}
-
-/** Decodes text without its byte order mark. Invalid bytes become U+FFFD. */
-export const textFrom = (bytes: Uint8Array): string => new TextDecoder(declaredEncoding(bytes)).decode(bytes);
+/** Decodes text as UTF-8, or as its byte order mark says. Invalid bytes become U+FFFD. */
+export const textFrom = (bytes: Uint8Array): string => legacyHookDecode(bytes);
 
 /**
  * Returns the keys and certificates of a file as PEM that OpenSSL can read. Editors, e-mails and copies from JSON

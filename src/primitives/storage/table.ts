@@ -25,6 +25,14 @@ export interface Table<Columns> {
   readonly rows: Iterable<TableRow>;
   /** The number of rows above the heading that are not empty. */
   readonly titleRows?: number;
+  /** Only for a workbook. */
+  readonly hidden?: HiddenCells;
+}
+
+/** Lines and columns start at 1. */
+export interface HiddenCells {
+  readonly lines: ReadonlySet<number>;
+  hasColumn(column: number): boolean;
 }
 
 /** Gets the titles of a row in lower case, with single spaces between words. Returns null if the row is no heading. */

@@ -106,12 +106,13 @@ export class Decisions {
 
   /**
    * Returns the decision that covers the object. Returns `changed` if rows name the object but are bound to other
-   * content, and undefined if no row names it.
+   * content, and undefined if no row names it. A row that fits several objects gives only its refusal.
    */
-  async about(subject: Subject): Promise<Decision | 'changed' | undefined> {
+  async about(subject: Subject): Promise<Decision | { readonly refusal: string } | 'changed' | undefined> {
     const { object, earlier, isEarlierAboutOther = false } = subject;
-    const rows = this.#leave?.rowsFor(object) ?? (earlier === undefined ? [] : rowsBehind(earlier, object));
-    if (rows.length === 0) return undefined;
+    const all = this.#leave?.rowsFor(object) ?? (earlier === undefined ? [] : rowsBehind(earlier, object));
+    const rows = all.filter(({ refusal }) => refusal === undefined);
+    if (rows.length === 0) return all[0]?.refusal === undefined ? undefined : { refusal: all[0].refusal };
     const contents = subject.contents(this.salt);
     const contentsWith = (salt: string) => (salt === this.salt ? contents : subject.contents(salt));
     const isBound = (name: string): boolean => this.#files.some((file) => file.rows.has(name));

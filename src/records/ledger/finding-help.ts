@@ -112,6 +112,10 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     text: 'The row of the file may name the wrong key, and only its conversion shows that. Convert the file, or take it off the list.',
     page: `${FILES}#the-states-of-a-listed-file`,
   },
+  'old-version': {
+    text: 'No digest or tag confirms the conversion of a file, or its old content has another hard link. Fill in `sha256`, or replace the link. If the applications read the results and nobody needs the link, add the word that the check names to the input `allow_lost`.',
+    page: `${FILES}#confirm-a-conversion`,
+  },
   'other-format': {
     text: 'The only copy of an AES key is in Vault or AWS KMS, or the copy of an RSA key lacks a padding. Convert the old data, and make the statement `elsewhere`. A copy on another HSM is enough too, and so is a backup that another HSM has tried. AES keys that move between two Vaults never get this finding.',
     page: `${CHECK}#the-statement-about-other-data`,

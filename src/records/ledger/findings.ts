@@ -108,6 +108,12 @@ const TABLE = {
     hasSuccessor: true,
     task: 'decision',
   },
+  'old-version': {
+    ...PENDING,
+    words: 'may be needed for the old version of a converted file',
+    hasSuccessor: true,
+    task: 'old-versions',
+  },
   'other-format': {
     ...PENDING,
     words: 'the same key is on NEW, but data that it cannot decrypt may still need the old key',
@@ -147,6 +153,10 @@ const TABLE = {
 
 export type Finding = keyof typeof TABLE;
 export const FINDINGS: Readonly<Record<Finding, Properties<(typeof TABLE)[Finding]['task']>>> = TABLE;
+
+/** True if `retire` takes a key with this finding through step 2. */
+export const holdsUpOnlyDestruction = (finding: Finding): boolean =>
+  finding === 'in-use' || finding === 'untried-data' || finding === 'old-version';
 
 /** True if the old device is no longer needed for this object. */
 export const isCleared = ({ finding, decision }: { readonly finding: Finding; readonly decision?: object }): boolean =>

@@ -18,12 +18,11 @@ import {
 import { underFormerNames } from '../../primitives/keys/renames.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
-import { GUESS_NOTE, GuessedNames } from '../../primitives/storage/guessed-letters.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import { columnOf, csvTable, resembledTitle, spacedTitle, type TableRow } from '../../primitives/storage/table.ts';
-import { decodeList } from '../../primitives/storage/text.ts';
+import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
 import type { Decision } from './entry.ts';
-import { hasType, type Typed, typeIn } from './leave-types.ts';
+import { hasType, type Typed, typeIn, typesOf } from './leave-types.ts';
 
 /** Enough for 100,000 objects with long reasons. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -63,7 +62,19 @@ export interface NamingRow extends Decision, Pick<Row, 'type'> {
   readonly form: string;
   /** Empty if the row has no id. */
   readonly id: string;
+  /** Set if the row decides nothing, because it fits other objects too. It is the end of a sentence. */
+  readonly refusal?: string | undefined;
 }
+
+/** Tells objects apart as far as a row can. */
+function identityOf(object: NamedObject): string {
+  const label = Buffer.from(object.label, 'hex').toString().normalize();
+  return `${typesOf(object)[0] ?? 'key'} "${label}"${object.id === '' ? '' : ` with the id ${object.id}`}`;
+}
+
+/** True if the row has all that it can say about the object, for example about a key without an id. */
+const isExact = ({ label, id, type }: Row, object: NamedObject): boolean =>
+  id === object.id && type === typesOf(object)[0] && (label !== '' || object.label === '');
 
 export const formsOfObject = (object: NamedObject): readonly string[] => [
   ...formsOfKey(object),
@@ -72,23 +83,24 @@ export const formsOfObject = (object: NamedObject): readonly string[] => [
   ...(object.label === '' && object.name ? formsOfName(object.name) : []),
 ];
 
+interface Match {
+  readonly row: Row;
+  readonly form: string;
+}
+
 export class LeaveList {
   /** Maps the first form of a name to its rows. */
   readonly #rows = new Map<string, Row[]>();
   readonly #unused = new Set<Row>();
   /** Maps a label with spaces at its edges to the place of a row that has it without an id. */
   readonly #spacedLabels = new Map<string, string>();
-  readonly #guessedNames: GuessedNames | undefined;
+  /** Maps a row to the objects that it fits, if they are several. */
+  readonly #rivals = new Map<Row, Set<string>>();
   /** Sentences about the file that people may not expect from a look at it. */
   readonly notes: readonly string[];
 
-  /** `isGuessed`: see `ListText`. */
-  constructor(rows: readonly Row[], notes: readonly string[] = [], isGuessed = false) {
+  constructor(rows: readonly Row[], notes: readonly string[] = []) {
     this.notes = notes;
-    if (isGuessed)
-      this.#guessedNames = new GuessedNames(
-        rows.map(({ label, place, id }) => ({ name: label, place, isCertain: id !== '' })),
-      );
     for (const row of rows) {
       addTo(this.#rows, row.label === '' ? `id ${row.id}` : (formsOfName(row.label)[0] ?? ''), row);
       this.#unused.add(row);
@@ -101,7 +113,10 @@ export class LeaveList {
     return [...this.#unused].map(({ place, label, id }) => `${place} (${label || `id ${id}`})`);
   }
 
-  /** Goes only by the name and the type. Whether the decision still covers the object is a question for `Decisions`. */
+  /**
+   * Goes only by the name and the type, so that no object moves or is retired whose row is refused or outdated. Whether
+   * the decision covers the object is a question for `Decisions`.
+   */
   find(object: NamedObject): Decision | undefined {
     const [row] = this.rowsFor(object);
     return row && { by: row.by, reason: row.reason };
@@ -109,12 +124,44 @@ export class LeaveList {
 
   /**
    * An object must match the label, the id and the type, as far as a row has them. Throws `manifest-invalid` if a row
-   * with guessed letters or with spaces around its label could mean this object instead of another one.
+   * with spaces around its label could mean this object instead of another one.
    */
   rowsFor(object: NamedObject): readonly NamingRow[] {
     const label = Buffer.from(object.label, 'hex').toString();
-    const doubt = this.#guessedNames?.doubtAbout(label) ?? this.#doubtAboutSpaces(label);
+    const doubt = this.#doubtAboutSpaces(label);
     if (doubt) throw new KeyferryError('manifest-invalid', `${doubt}.`, { hint: 'Correct the list, then try again.' });
+    return this.#rowsUnderAnyName(object).map(({ row, form }) => {
+      const { by, reason, id, type } = row;
+      return { by, reason, form, id, type, refusal: this.#refusalOf(row, object) };
+    });
+  }
+
+  /**
+   * Call this with the objects of the device that need rows of their own. A pair is one object, and so is a key with
+   * its certificates. `rowsFor` then refuses each row that fits several of them.
+   */
+  noteObjects(objects: Iterable<NamedObject>): void {
+    const first = new Map<Row, string>();
+    this.#rivals.clear();
+    for (const object of objects)
+      for (const { row, form } of this.#rowsUnderAnyName(object)) {
+        if (formsOfAllVersions(object).includes(form)) continue;
+        const [identity, earlier] = [identityOf(object), first.get(row)];
+        if (earlier === undefined) first.set(row, identity);
+        else if (earlier !== identity)
+          this.#rivals.set(row, (this.#rivals.get(row) ?? new Set([earlier])).add(identity));
+      }
+  }
+
+  #refusalOf(row: Row, object: NamedObject): string | undefined {
+    const rivals = this.#rivals.get(row);
+    if (rivals === undefined || isExact(row, object)) return undefined;
+    const [one, other] = rivals;
+    const names = `${one} and ${other}${rivals.size > 2 ? ', among others' : ''}`;
+    return `the row ${basename(row.place)} fits several objects (${names}), so it covers none; give each object that stays behind a row with its label, id and type`;
+  }
+
+  #rowsUnderAnyName(object: NamedObject): readonly Match[] {
     const rows = this.#rowsNaming(object);
     return rows.length > 0 ? rows : underFormerNames(object).flatMap((name) => this.#rowsNaming(name));
   }
@@ -126,7 +173,7 @@ export class LeaveList {
     return `${place}: the row may mean the object ${spaced}, but spaces at the edge of a cell do not count, so it names ${trimmed}; give the row the id of its object`;
   }
 
-  #rowsNaming(object: NamedObject): readonly NamingRow[] {
+  #rowsNaming(object: NamedObject): readonly Match[] {
     const [ownLabel] = formsOfKey(object);
     const shown = formsOfShownLabel(object).flatMap((form) => this.#rows.get(form)?.filter(({ id }) => id) ?? []);
     return formsOfObject(object).flatMap((form) => {
@@ -134,7 +181,7 @@ export class LeaveList {
         ({ id, type }) => (id === '' || id === object.id) && (type === undefined || hasType(object, type)),
       );
       for (const row of rows) this.#unused.delete(row);
-      return rows.map(({ by, reason, id, type }) => ({ by, reason, form, id, type }));
+      return rows.map((row) => ({ row, form }));
     });
   }
 }
@@ -143,14 +190,15 @@ export class LeaveList {
 export function readLeaveList(file: string): LeaveList {
   const problems = new Problems();
   const bytes = readNamedFile(file, 'The list of --leave', MAX_BYTES);
-  const { text = '', isGuessed = false } = decodeList(bytes, file, problems, MAX_BYTES) ?? {};
-  const notes = isGuessed ? [GUESS_NOTE] : [];
+  const text = stripByteOrderMark(
+    decodeText(bytes, file, problems, { maxBytes: MAX_BYTES, remedy: SAVE_AS_CSV }) ?? '',
+  );
+  const notes: string[] = [];
   const rows = problems.count === 0 ? rowsIn(text, file, problems, notes) : [];
   if (problems.count === 0)
     return new LeaveList(
       rows,
       notes.map((note) => `${basename(file)}: ${note}.`),
-      isGuessed,
     );
   const diagnostics = problems.list();
   const hint = 'Correct the list, then check again. Nothing was recorded.';

@@ -77,8 +77,13 @@ export type KeyCause =
   | { readonly code: keyof typeof DATA_REASONS }
   /** The name in a statement about trust fits several keys, or the statement was about other keys. */
   | { readonly code: 'void-trust' }
+  /** These words of `allow_lost` give up the old versions of converted files. */
+  | { readonly code: 'old-versions'; readonly words: readonly string[] }
   /** The copy expires at this time, in ISO 8601. */
   | { readonly code: 'expiry'; readonly at: string };
+
+export const consentWordsIn = (cause: KeyCause | undefined): readonly string[] =>
+  cause?.code === 'old-versions' ? cause.words : [];
 
 export const lacksCutOver = (cause: KeyCause | undefined): boolean =>
   cause?.code === 'no-cut-over' ||

@@ -54,9 +54,7 @@ export type KeyList =
       readonly sheet?: string | undefined;
       readonly rows: readonly KeyRow[];
       readonly wave?: string | undefined;
-      /** Set if the file is not Unicode, so that its letters outside ASCII are a guess. */
-      readonly isGuessed?: true;
-      /** Warnings about the file, for example about hidden rows. */
+      /** Warnings about the file, for example about an ignored column. */
       readonly notes?: readonly string[];
     }
   /**

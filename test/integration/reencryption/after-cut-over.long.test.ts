@@ -45,6 +45,7 @@ async function cutOver() {
     for (const name of names) rmSync(join(fixture.dir, name), { recursive: true });
   };
   const { content } = write('files.csv');
+  fixture.acceptResults();
   fixture.describe(`data: files.csv\n${STATED}`);
   await fixture.migrate(0, ...ALL);
   return { fixture, content, write, read, remove, migrate: () => screenOf(fixture, 'migrate', '--yes', ...ALL) };
@@ -152,6 +153,7 @@ test('a cut-over writes the manifest that had no room, even if no row changes', 
   fixture.write('a', Buffer.concat([cipher.update(randomBytes(32)), cipher.final()]));
   fixture.write('deks.csv', `${HEADING}a,${OLD_KEY},aes-cbc,${iv.toString('hex')}\n`);
   fixture.describe(`deks: deks.csv\n${STATED}`);
+  fixture.acceptResults();
   const migrate = () => screenOf(fixture, 'migrate', '--yes', ...ALL);
 
   const failed = await withoutRoomFor('.new.keyferry-part', migrate);

@@ -44,6 +44,7 @@ async function withRsaKek(
 
 /** Returns the data key. */
 function listPkcs1Key(fixture: MigrationFixture): Buffer {
+  fixture.acceptResults();
   const dataKey = randomBytes(32);
   const key = createPublicKey(readHsm(stateOf(fixture, 'source')).keys[0]?.rsa ?? '');
   fixture.write('a.dek', publicEncrypt({ key, padding: constants.RSA_PKCS1_PADDING }, dataKey));
@@ -129,14 +130,14 @@ test('a row with a wrong key stops only the destruction of another wave, until i
   expect(readByNewKey(fixture)).toEqual(['a.bin']);
 });
 
-test('a file without its record keeps the other old keys once it has been written again', async () => {
+test('a file without its record keeps the other old keys, also once it has been written again', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('archive-', 2, { isExportable: false });
   fixture.write(MANIFEST, HEADING + encryptFile(fixture, 'a.bin'));
   fixture.describe(LISTED);
   await fixture.migrate(0, ...ALL);
   rmSync(join(fixture.dir, 'data/a.bin.reencrypted.json'));
-  expect(await fixture.json(5, 'check')).toMatchObject({ open: 1 });
+  expect(await fixture.json(5, 'check')).toMatchObject({ open: 2, counts: { 'untried-data': 1 } });
   encryptFile(fixture, 'a.bin', 'archive-0002');
   expect(await fixture.json(5, 'check')).toMatchObject({ open: 2, counts: { 'untried-data': 1 } });
   fixture.write(MANIFEST, HEADING);

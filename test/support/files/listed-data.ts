@@ -14,8 +14,12 @@ export const LISTED = `data: ${MANIFEST}\n${STATED}`;
 
 const contentOf = (name: string): string => `This is the content of ${name}, which must stay readable.`;
 
-/** Encrypts a file in the folder `data` under a key of the old device. Returns its row for the manifest. */
+/**
+ * Encrypts a file in the folder `data` under a key of the old device. Returns its row for the manifest. The row has no
+ * digest, so the owner of the data accepts its result.
+ */
 export function encryptFile(fixture: MigrationFixture, name: string, key = OLD_KEY): string {
+  fixture.acceptResults();
   const iv = randomBytes(16);
   const cipher = createCipheriv('aes-256-cbc', filesUnder(fixture).keys.get(key)?.old ?? '', iv);
   mkdirSync(join(fixture.dir, 'data'), { recursive: true });

@@ -10,6 +10,7 @@ import type { Said } from '../cli/cli-in-process.ts';
 import { commandsIn, commandsThrough, type FolderCommands } from '../cli/folder-commands.ts';
 import { workbookOf } from '../files/workbooks.ts';
 import { folderOfTest } from '../runner/test-folders.ts';
+import { acceptResultsIn, withAcceptedResults } from './accepted-results.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { signFile } from './sign-file.ts';
 
@@ -56,7 +57,12 @@ export class MigrationFixture {
   }
 
   keyferry(...args: readonly string[]): Promise<Said> {
-    return this.#commands.run(...args);
+    return withAcceptedResults(this.dir, args, (...all) => this.#commands.run(...all));
+  }
+
+  /** From here on, the owner of the data accepts each conversion that nothing confirms. */
+  acceptResults(): void {
+    acceptResultsIn(this.dir);
   }
 
   json<Result = Record<string, unknown>>(code: number, ...args: readonly string[]): Promise<Result> {

@@ -29,6 +29,7 @@ const JOBS = [
   'src/gate/files-by-record.ts',
   'src/gate/listed-data.ts',
   'src/gate/logged-use.ts',
+  'src/gate/old-versions.ts',
   'src/records/ledger/examined-files.ts',
   'src/records/ledger/moved-manifest.ts',
   'src/records/ledger/other-computers.ts',

@@ -299,6 +299,7 @@ const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]
   commander: { homes: ['src/cli/'], reason: 'only commands parse command lines' },
   ora: { homes: ['src/cli/'], reason: 'only views draw progress' },
   'get-east-asian-width': { homes: ['src/cli/terminal/'], reason: 'only tables and progress lines measure text' },
+  '@exodus/bytes': { homes: ['src/primitives/storage/'], reason: 'there is one way from the bytes of a file to text' },
   yaml: { homes: ['src/playbook/'], reason: 'there is one way from YAML text to values with places' },
   '@marcbachmann/cel-js': { homes: ['src/playbook/'], reason: 'there is one way to check and run expressions' },
   '@aws-sdk/client-kms': {

@@ -1,77 +1,50 @@
 /** The three lists that people edit in a spreadsheet: keys, decisions to leave objects behind, and manifests. */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { conversionNotes } from '../../../src/adapters/files/conversion-notes.ts';
 import { readManifest } from '../../../src/adapters/files/manifest.ts';
-import { listedKeys } from '../../../src/plan/selection/listed-keys.ts';
 import { readKeyList } from '../../../src/plan/selection/read-key-list.ts';
 import { labelHex } from '../../../src/primitives/keys/key-record.ts';
 import { readLeaveList } from '../../../src/records/ledger/leave-list.ts';
 import { workbookParts, zipOf } from '../../support/files/workbooks.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 
-/** Each character of a text becomes one byte. `others` are files beside the list. */
-function saved(content: string | Buffer, others: readonly string[] = []): string {
+/** Each character of a text becomes one byte. */
+function saved(content: string | Buffer): string {
   const folder = folderOfTest();
-  for (const path of others.map((name) => join(folder, name))) {
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, '');
-  }
   writeFileSync(join(folder, 'list.csv'), content, 'latin1');
   return join(folder, 'list.csv');
 }
 const keyList = (content: string | Buffer) => readKeyList(saved(content), {});
-const SAID = [expect.stringContaining('list.csv: the file is not UTF-8, so keyferry reads it as Windows-1252')];
 
-describe('a list of keys in Windows-1252', () => {
-  test('is read, with a note', async () => {
-    const { rows, notes } = await keyList('label;owner\r\norders;M\xfcller \x96 5 \x80\r\n');
-    expect([rows[0]?.columns, notes]).toEqual([{ owner: 'Müller – 5 €' }, SAID]);
-  });
-
-  test.each(['new-label', 'adopt-successor'])('gives no guessed name in %s', async (title) => {
-    await expect(keyList(`label,${title}\na,b\xfcro\n`)).rejects.toMatchObject({
-      diagnostics: [{ message: expect.stringContaining('can only guess the letters of büro') }],
-    });
-  });
+describe('a list in a code page', () => {
+  const REMEDY = 'the file is not UTF-8; save it as "CSV UTF-8"';
 
   test.each([
+    ['Windows-1252', 'label;owner\r\norders;M\xfcller\r\n', 2],
     ['UTF-8 with a damaged byte', 'label,wave\na,Z\xc3\xbcrich\nb,Z\xfcrich\n', 3],
-    ['a letter of DOS that would be trimmed as a space', 'label,new-label\r\na,Bogot\xa0\r\n', 2],
-    ['such a letter at the start of a label', 'label\n\xa0rea\n', 2],
-  ])('is not assumed for %s', async (_what, csv, line) => {
-    await expect(keyList(csv)).rejects.toMatchObject({ diagnostics: [{ line, message: 'the file is not UTF-8' }] });
+    ['a wrong byte order mark', '\xef\xbb\xbflabel,owner\na,\xfc\n', 2],
+  ])('is refused in %s, with its line and the workbook as another way', async (_what, csv, line) => {
+    const message = `${REMEDY}, or give the workbook (xlsx) itself`;
+    await expect(keyList(csv)).rejects.toMatchObject({ diagnostics: [{ line, message }] });
   });
 
-  test('may have a no-break space inside a cell, and German quotation marks', async () => {
-    const { rows } = await keyList('label,note\na,\x84gro\xdf\x93 5\xa0\x80\n');
-    expect(rows[0]?.columns).toEqual({ note: '„groß“ 5\u00a0€' });
+  test('is refused under leave and as a manifest', () => {
+    expect(() => readLeaveList(saved('label,by,reason\na,M\xfcller,unused\n'))).toThrow(`line 2, column 4: ${REMEDY}`);
+    expect(() => readManifest(saved('path,key\na,k\nm\xe4rz,k\n'))).toThrow(`line 3, column 2: ${REMEDY}`);
   });
 
-  test('is not assumed after a byte order mark', async () => {
-    await expect(keyList('\xef\xbb\xbflabel,owner\na,\xfc\n')).rejects.toMatchObject({ code: 'manifest-invalid' });
-  });
-
+  const TEXT = 'label,owner\na,Бухгалтерия\n';
   test.each([
-    ['label\nkl\xe8\n', ['klè', 'other'], 0],
-    ['label\nkl\xe8\n', ['klè', 'klč'], 1],
-    ['kl\xe8\n', ['klè', 'klč'], 1],
-    ['label\nkl\xe8\nkl\xe4\n', ['klè', 'klä'], 0],
-    ['label,id\nkl\xe8,00\n', ['klè', 'klč'], 0],
-  ])('%j among the keys %j has %i doubts', async (csv, labels, count) => {
-    const keys = labels.map((label, at) => ({
-      locator: {
-        serial: '1',
-        class: 'secret',
-        type: 'aes',
-        id: `0${at}`,
-        label: labelHex(label),
-        fingerprint: null,
-      } as const,
-    }));
-    const { problems } = listedKeys(await keyList(csv), keys, { device: 'old' });
-    expect(problems).toEqual(Array(count).fill(expect.stringContaining('could also mean "klč"')));
+    ['UTF-8', Buffer.from(TEXT)],
+    ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${TEXT}`)],
+    ['UTF-16LE', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
+    ['UTF-16BE', Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16()],
+  ])('is read once it is saved as %s', async (_name, bytes) => {
+    expect(await keyList(bytes)).toMatchObject({
+      rows: [{ label: 'a', columns: { owner: 'Бухгалтерия' } }],
+      notes: [],
+    });
   });
 });
 
@@ -109,35 +82,31 @@ describe('a title', () => {
 });
 
 describe('a list of objects to leave behind', () => {
-  const object = (label: string) => ({ label: labelHex(label), id: '01' });
   const REASON = 'the application was shut down';
 
-  test('can be in Windows-1252, unless a row could mean another object', () => {
-    const list = readLeaveList(saved(`label,DecidedBy,reason\nkl\xe8,Anna M\xfcller,${REASON}\n`));
-    expect([list.find(object('klè')), list.notes]).toEqual([{ by: 'Anna Müller', reason: REASON }, SAID]);
-    expect(() => list.find(object('klč'))).toThrow('could also mean "klč"');
+  const key = (id: string, kind = 'aes-256', label = 'a') => ({ label: labelHex(label), id, kind, class: 'secret' });
+  const data = { label: labelHex('a'), id: '', kind: 'data' };
+
+  test.each([
+    ['a,,Data', [key('01'), data], [false, false]],
+    ['a,,data', [key('01'), data], [false, true]],
+    ['a,,', [key('01'), key('02')], [false, false]],
+    ['a,,aes', [key('01', 'aes-128'), key('01')], [false, false]],
+    [',01,', [key('01'), key('01', 'aes-256', 'b')], [false, false]],
+    ['a,02,', [key('01'), key('02')], [false, true]],
+    // No row could tell these objects apart, or name the first one more exactly.
+    ['a,,', [key('01'), key('01')], [true, true]],
+    ['a,,aes-256', [key(''), key('02')], [true, false]],
+  ])('with the row %s covers only an object that it tells from the others', (row, objects, covered) => {
+    const list = readLeaveList(saved(`label,id,type,by,reason\n${row},Anna Miller,${REASON}\n`));
+    list.noteObjects(objects);
+    expect(objects.map((object) => list.rowsFor(object).some(({ refusal }) => refusal === undefined))).toEqual(covered);
   });
 
   test('warns of a column that would narrow its rows', () => {
     expect(readLeaveList(saved(`label,KeyId,by,reason\na,02,Anna Miller,${REASON}\n`)).notes).toEqual([
       'list.csv: keyferry ignores the column KeyId, which resembles id.',
     ]);
-  });
-});
-
-describe('a manifest in Windows-1252', () => {
-  test('is read if the folders confirm its paths', async () => {
-    const path = saved('path,key,owner\nb\xfcro/m\xe4rz,k,M\xfcller\n', ['büro/märz']);
-    expect(readManifest(path).rows).toMatchObject([{ values: { path: 'büro/märz' }, others: { owner: 'Müller' } }]);
-    expect(await conversionNotes(path, [])).toEqual(SAID);
-  });
-
-  test.each([
-    ['kl\xe8,k', ['klč'], 'can only guess'],
-    ['kl\xe8/a,k', ['klè/a', 'klč/a'], 'could also mean "klč"'],
-    ['a,kl\xe8', ['a'], 'can only guess'],
-  ])('is refused with the row %j beside %j', (row, files, message) => {
-    expect(() => readManifest(saved(`path,key\n${row}\n`, files))).toThrow(message);
   });
 });
 

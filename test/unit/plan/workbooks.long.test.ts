@@ -5,7 +5,14 @@ import { openSession } from '../../../src/index.ts';
 import type { PlanDocument } from '../../../src/operations/report/documents.ts';
 import { type ListChoice, readKeyList } from '../../../src/plan/selection/read-key-list.ts';
 import { keystoreFolder } from '../../support/files/keystore-files.ts';
-import { type TestBook, type Value, workbookOf, workbookParts, zipOf } from '../../support/files/workbooks.ts';
+import {
+  type TestBook,
+  type TestSheet,
+  type Value,
+  workbookOf,
+  workbookParts,
+  zipOf,
+} from '../../support/files/workbooks.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 
 const { write } = keystoreFolder();
@@ -87,9 +94,9 @@ describe('a cell', () => {
 describe('rows', () => {
   const rows = [['Our keys'], ['label', 'wave'], ['a', 'pilot'], ['b', 'covered'], [], ['c'], ['d']];
 
-  test('share a merged cell, and those that people may overlook are named', async () => {
-    const start = '<dimension ref="A1:XFD1048576"/><cols><col min="2" max="2" hidden="1"/></cols>';
-    const list = await read(workbookOf([{ rows, merged: ['A1:D1', 'B3:B6'], hiddenRows: [4], start }]), {
+  test('share a merged cell, and those that are left out are named', async () => {
+    const start = '<dimension ref="A1:XFD1048576"/>';
+    const list = await read(workbookOf([{ rows, merged: ['A1:D1', 'B3:B6'], start }]), {
       wave: 'pilot',
     });
     expect(list.rows.map(({ label, wave }) => `${label} ${wave}`)).toEqual([
@@ -99,11 +106,38 @@ describe('rows', () => {
       'd undefined',
     ]);
     expect(list.notes).toEqual([
-      'keys.xlsx: hidden rows count like all others: 4',
-      'keys.xlsx: hidden columns count like all others: wave',
       'keys.xlsx: keyferry ignores 1 row above the heading in row 2',
       'keys.xlsx: the wave pilot leaves out the rows without a wave: 7',
     ]);
+  });
+
+  const STYLES =
+    '<styleSheet><fonts><font><strike val="0"/></font><font><strike/></font></fonts>' +
+    '<cellXfs><xf fontId="0"/><xf fontId="1"/></cellXfs><dxfs><dxf/><dxf><font><strike/></font></dxf></dxfs></styleSheet>';
+  const RUN = '<r><rPr><strike/></rPr><t>b</t></r>';
+  const struck = (text: string): string => `<c s="1" t="inlineStr"><is><t>${text}</t></is></c>`;
+  const rule = (id: number): string => `<conditionalFormatting><cfRule dxfId="${id}"/></conditionalFormatting>`;
+  const styled = (row: readonly string[], more: TestSheet = {}) => {
+    const sheet = { rows: [['label', 'new-label', 'owner'], ['a'], row], ...more };
+    return read(zipOf({ ...workbookParts([sheet], { strings: `<si>${RUN}</si>` }), 'xl/styles.xml': STYLES }));
+  };
+  const hiding = (column: number): string => `<cols><col min="${column}" max="${column}" hidden="1"/></cols>`;
+
+  test.each([
+    [[struck('b')], {}, 'the cell A3 is struck through'],
+    [['b', struck('c')], {}, 'the cell B3 is struck through'],
+    [['<c t="s"><v>0</v></c>'], {}, 'the cell A3 is struck through'],
+    [[`<c t="inlineStr"><is>${RUN}</is></c>`], {}, 'the cell A3 is struck through'],
+    [['b'], { start: rule(1) }, 'a conditional format of the sheet Keys can strike rows through'],
+    [['b'], { hiddenRows: [3] }, 'row 3 is hidden or filtered out'],
+    [['b', 'c'], { start: hiding(2) }, 'the column new-label is hidden'],
+  ])('are refused if people may not mean them: %j %j', async (row, more, message) => {
+    await expect(styled(row, more)).rejects.toThrow(message);
+  });
+
+  test('count once they are shown, whatever the columns of the user look like', async () => {
+    const list = await styled(['b', '', struck('Anna')], { start: hiding(3) + rule(0), hiddenRows: [] });
+    expect(list.rows.map(({ label }) => label)).toEqual(['a', 'b']);
   });
 
   test('are refused if a merged cell reaches into a column that decides something', async () => {
@@ -159,10 +193,9 @@ describe('the sheet', () => {
   test('is chosen on the command line, in the library and in a migration, whose plan stays bound to it', async () => {
     const fixture = new MigrationFixture();
     await fixture.fill('key-', 2);
-    fixture.write('keys.xlsx', workbookOf([first, { ...second, hiddenRows: [2] }]));
+    fixture.write('keys.xlsx', workbookOf([first, second]));
     const plan = await fixture.json<PlanDocument>(0, 'plan', 'to-hsm', '--keys', 'keys.xlsx', '--sheet', 'Second');
-    const hiddenRow = 'keys.xlsx: hidden rows count like all others: 2';
-    expect(plan).toMatchObject({ items: [{ label: 'key-0002' }], warnings: expect.arrayContaining([hiddenRow]) });
+    expect(plan).toMatchObject({ items: [{ label: 'key-0002' }] });
     const path = (name: string): string => join(fixture.dir, name);
     const session = await openSession({ devices: path('devices.yaml'), home: path('.keyferry') });
     const { items } = await session.plan('to-hsm', { keys: path('keys.xlsx'), sheet: 'Second' });
@@ -172,7 +205,7 @@ describe('the sheet', () => {
     const choose = (sheet: string) =>
       fixture.describe(`keys: keys.xlsx\nsheet: ${sheet}\ninputs: { wrapping_bits: 2048 }`);
     choose('Second');
-    expect((await fixture.keyferry('migrate', '--out', 'friday.plan')).stderr).toContain(hiddenRow);
+    await fixture.json(0, 'migrate', '--out', 'friday.plan');
     choose('First');
     expect(await fixture.json(3, 'migrate', 'friday.plan', '--yes')).toMatchObject({
       error: { code: 'plan-outdated' },

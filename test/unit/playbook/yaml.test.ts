@@ -163,13 +163,17 @@ describe('bytes that are no UTF-8 text', () => {
     return problems.list().map(({ line, column, message }) => `${line}:${column}: ${message}`);
   };
   test('point at the first bad byte', () => {
-    expect(said([0x61, 0x0a, 0x62, 0x63, 0xff, 0x64])).toEqual(['2:3: the file is not UTF-8']);
+    expect(said([0x61, 0x0a, 0x62, 0x63, 0xff, 0x64])).toEqual(['2:3: the file is not UTF-8; save it as UTF-8']);
   });
-  test('UTF-16 is named if it is cut off', () => {
-    expect(said([0xff, 0xfe, 0x61, 0x00, 0x62])).toEqual(['1:1: the file is not complete UTF-16']);
+  test('point at the place where UTF-16 is cut off', () => {
+    expect(said([0xff, 0xfe, 0x61, 0x00, 0x62])).toEqual(['1:2: the file is not UTF-8; save it as UTF-8']);
   });
   test.each([
-    ['UTF-16 without a byte order mark', 'a\0:\0 \x001\0', '1:2: the file contains zero bytes, as UTF-16 does'],
+    [
+      'UTF-16 without a byte order mark',
+      'a\0:\0 \x001\0',
+      '1:2: the file contains zero bytes, as UTF-16 does; save it as UTF-8',
+    ],
     ['a block of Markdown', '```yaml\na: 1\n```\n', '1:1: the file begins with ```, which marks code in Markdown'],
   ])('%s is named', (_what, text, message) => {
     expect(said([...Buffer.from(text)])).toEqual([message]);

@@ -6,7 +6,7 @@
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import type { FileReading, ReencryptionRecord } from '../../../device/built-in/file-record.ts';
-import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
+import { ABSENT, ambiguous, applied, block, done } from '../../../device/kit/action.ts';
 import { changes, createsBeside } from '../../../device/kit/predictions.ts';
 import { object, optional, path, required } from '../../../primitives/schema/shape.ts';
 import { statIfThere } from '../../../primitives/storage/read-file.ts';
@@ -14,6 +14,7 @@ import { whyOtherRecipient } from '../cms-names.ts';
 import { isOpen } from '../earlier-result.ts';
 import type { KekRun } from '../keks.ts';
 import { isFile } from '../listed/found-file.ts';
+import { isLinkedElsewhere } from '../listed/old-version.ts';
 import { statesFor } from '../listed/owner.ts';
 import {
   originalPath,
@@ -22,6 +23,7 @@ import {
   readListedFile,
   readRecord,
   resultPath,
+  writeRecord,
 } from '../listed/reencrypted-file.ts';
 import { folderFindings } from '../paths.ts';
 import { alone, forecastResult, readAlone } from '../results.ts';
@@ -74,6 +76,9 @@ export const commitFile = fileAction({
         const hint = `Run the playbook ${playbookFor(record)} again.`;
         throw failed(`the result for ${file} was not put in place: ${why}`, hint);
       }
+      // Nothing shows these links any more once somebody deletes the old file.
+      const hadOtherLinks = isLinkedElsewhere(file, originalPath(file)) || undefined;
+      if (hadOtherLinks !== record.hadOtherLinks) await writeRecord(file, { ...record, hadOtherLinks });
       const [old, next, unreadable] = [record.original, record.result, record.replaces?.result];
       const hasRights = record.replaces === undefined || record.replaces.hasRights === true;
       await swap({
@@ -135,6 +140,5 @@ async function findings(path: string, sha256: string, plan: KekRun): Promise<rea
   // A commit that was interrupted leaves the old file under both names.
   const isFree = !file.hasOriginal || (await isFile(originalPath(path), record.original));
   if (!isFree) return [block(`${originalPath(path)} already exists; delete it if nobody needs it any more`)];
-  const doubt = 'not authenticated: the old key may have been the wrong one, so open it before you delete the old file';
-  return [...(await folderFindings(path)), ...(record.proof === 'none' ? [note(doubt)] : [])];
+  return await folderFindings(path);
 }

@@ -18,11 +18,13 @@ export const rewrapDataKeyInClear = fileAction({
       because: required({ kind: 'string', description: 'why the devices cannot do this inside' }),
       'can-unwrap': optional({ kind: 'boolean', description: 'true if check-rewrap has accepted the old key' }),
       aad: optional({ kind: 'string', description: 'for aes-gcm: the additional authenticated data, in hex' }),
+      'allow-lost': optional({ kind: 'string', description: 'with the word aad, the result may lack that data' }),
     }),
   },
   preview: (connection, args) => dataKeyResultFindings(connection, args, args.because ?? ''),
   expect: (_connection, { args }) => forecastResult(args.path),
-  perform: (connection, { args }) => resultFor(connection, args, () => rewrapInClear(connection, args.path, args)),
+  perform: (connection, { args }) =>
+    resultFor(connection, args, () => rewrapInClear(connection, args.path, args), { mayExpose: true }),
   reconcile: reconcileResult,
   byHand: ({ path: file }) => [
     'Decrypt the data key with the old key, and encrypt it with the new key. Keep no copy of it in plaintext.',

@@ -8,7 +8,7 @@ import { ABSENT, block, done } from '../../../device/kit/action.ts';
 import { changes, REWRITTEN } from '../../../device/kit/predictions.ts';
 import { object, path, required } from '../../../primitives/schema/shape.ts';
 import { doubtAbout, readWithVersions } from '../new-manifest/reading.ts';
-import { FOREIGN, ManifestUpdate, obstacleIn } from '../new-manifest/update.ts';
+import { ManifestUpdate, obstacleIn, whyForeign } from '../new-manifest/update.ts';
 import { folderFindings } from '../paths.ts';
 import { alone } from '../results.ts';
 import { text } from './arguments.ts';
@@ -27,7 +27,9 @@ export const writeManifest = fileAction({
     if (file === undefined) return [];
     const reading = readWithVersions(file);
     if (reading.manifest === 'foreign')
-      return [block(`${file} ${FOREIGN}, so it cannot get the new IVs; correct it, or give it another name`)];
+      return [
+        block(`${file} ${whyForeign(reading)}, so it cannot get the new IVs; correct it, or give it another name`),
+      ];
     const mistake = old === undefined ? null : await obstacleIn(reading, old);
     if (mistake !== null) return [block(`${file} ${mistake}; correct that row first`)];
     const doubt = await doubtAbout(reading);

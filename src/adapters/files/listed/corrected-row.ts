@@ -10,6 +10,7 @@ import {
   earlierRecords,
   type FileReading,
   isNameOf,
+  isProven,
   type ReencryptionRecord,
 } from '../../../device/built-in/file-record.ts';
 import type { OpenDevices, StateQuestion } from '../../../device/built-in/file-states.ts';
@@ -82,7 +83,7 @@ function migrationBefore(
   return earlier === undefined || fits(record) ? undefined : earlier;
 }
 
-const OTHER_DIGEST = 'nothing shows that its result has the SHA-256 that its row has now';
+export const OTHER_DIGEST = 'nothing shows that its result has the SHA-256 that its row has now';
 
 /** Tries the file in place if the row has a digest that the conversion `madeBy` has not compared. */
 async function whyOtherDigest(
@@ -166,9 +167,6 @@ function namesRecordedKey({ cells, oldKey }: Row, { original, result }: Reencryp
 /** True for a CMS message, for which a conversion ignores the algorithm of the row. */
 const namesItsAlgorithm = (path: string, { isDataKey }: ReencryptionRecord): boolean =>
   isDataKey === true && isEnvelopedData(readRegularFile(path, 32));
-
-/** True if a wrong row would have made the conversion fail. */
-const isProven = ({ proof }: ReencryptionRecord): boolean => proof !== 'none' && proof !== 'readable';
 
 /** True if the record shows that the content was not compared with this digest. */
 function isNewDigest(sha256: string, record: ReencryptionRecord): boolean {

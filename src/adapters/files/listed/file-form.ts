@@ -30,7 +30,7 @@ export async function formOf(
 const MAX_IV_BYTES = 128;
 
 /** A recipient with an algorithm that keyferry lacks could be this key, so nothing is known about such a message. */
-function cmsAlgorithms(path: string, key: Locator | undefined): readonly string[] {
+export function cmsAlgorithms(path: string, key: Locator | undefined): readonly string[] {
   const recipients = cmsRecipients(beginningOf(path, HEAD_BYTES));
   if (typeof recipients === 'string' || recipients.some(({ hasUnknownPeer }) => hasUnknownPeer)) return [];
   const possible = recipients.filter(({ keyId }) => key === undefined || (keyId === null) === (key.type === 'rsa'));

@@ -2,6 +2,7 @@
 import type { ListedRow, ManifestEntry, ManifestRows } from '../../../device/built-in/file-states.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { reasonIn } from '../../../primitives/errors/problems.ts';
+import { lacksIntegrityCheck } from '../../../primitives/formats/encrypted-data/data-key.ts';
 import { sharedText } from '../../../primitives/keys/compact-record.ts';
 import { formsOfName } from '../../../primitives/keys/key-name.ts';
 import { addTo } from '../../../primitives/lists-by-key.ts';
@@ -13,12 +14,14 @@ export class ManifestIndex implements ManifestRows {
   readonly problem: string | null = null;
   readonly isReadable: boolean = true;
   readonly byName = new Map<string, ManifestEntry[]>();
+  readonly namesWithoutDigest = new Set<string>();
   readonly #namesByForm = new Map<string, string[]>();
   #fileNames: FileNames;
   /** Maps paths as the rows have them to the real ones, because one screen asks about each row a dozen times. */
   readonly #realPaths = new Map<string, string>();
   /** Most screens need no cells, which take much more memory. */
   #byPath: Map<string, ListedRow[]> | undefined;
+  #sharedIvs: Set<string> | undefined;
 
   constructor(path: string, fileNames = new FileNames()) {
     this.path = path;
@@ -28,6 +31,7 @@ export class ManifestIndex implements ManifestRows {
         const { key, path: written, algorithm = '' } = values;
         if (key === undefined || written === undefined || mayHideRows) this.problem ??= problem ?? place;
         else addTo(this.byName, key, { written, algorithm: sharedText(algorithm) });
+        if (key !== undefined && !values.sha256 && lacksIntegrityCheck(algorithm)) this.namesWithoutDigest.add(key);
       }
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
@@ -39,6 +43,18 @@ export class ManifestIndex implements ManifestRows {
 
   namesOf(forms: readonly string[]): ReadonlySet<string> {
     return new Set(forms.flatMap((form) => this.#namesByForm.get(form) ?? []));
+  }
+
+  /** Throws if the manifest cannot be read. */
+  sharedIvs(): ReadonlySet<string> {
+    if (this.#sharedIvs !== undefined) return this.#sharedIvs;
+    const [seen, shared] = [new Set<string>(), new Set<string>()];
+    for (const { values } of readManifest(this.path).rows) {
+      const iv = values.iv?.toLowerCase();
+      if (iv !== undefined) (seen.has(iv) ? shared : seen).add(iv);
+    }
+    this.#sharedIvs = shared;
+    return shared;
   }
 
   lacksAny(rows: readonly Readonly<Record<'key' | 'path', string>>[]): boolean {

@@ -2,8 +2,10 @@
 
 import type { DescribedFile, FileForm, SourceFile } from '../../../device/built-in/described-files.ts';
 import {
+  earlierRecords,
   type FileReading,
   isFormerKey,
+  isProven,
   type ReencryptionRecord,
   withPresentNames,
 } from '../../../device/built-in/file-record.ts';
@@ -24,6 +26,7 @@ import { isBehind } from './current-rows.ts';
 import { formOf } from './file-form.ts';
 import { FoundFile, versionOf } from './found-file.ts';
 import { ManifestIndex } from './manifest-rows.ts';
+import { hasOtherLinks, isConfirmed } from './old-version.ts';
 import { isRewritten, readListedFile, readRecord } from './reencrypted-file.ts';
 import { type KnownMarks, whyUnreadable } from './result-proof.ts';
 import { type Observation, stateFrom } from './state.ts';
@@ -123,6 +126,21 @@ export class ListedFileOwner implements FileStates {
 
   whyUnreadable({ path, current }: FileReading, devices: OpenDevices, sha256 = ''): Promise<string | null> {
     return whyUnreadable(path, devices, { current, sha256, marks: this.#marks });
+  }
+
+  isConfirmed(
+    file: FileReading,
+    conversion: ReencryptionRecord,
+    { manifest, devices }: StateQuestion,
+  ): Promise<boolean> {
+    // Most conversions are proven, and the rows of a large manifest take much memory.
+    if (isProven(conversion)) return Promise.resolve(true);
+    const rows = { rows: this.rowsOf(file.path, manifest), newRows: this.#newRowsOf(file.path, manifest) };
+    return isConfirmed({ file, ...rows }, conversion, devices);
+  }
+
+  hasOtherLinks({ path, current: { record } }: FileReading, conversion: ReencryptionRecord): boolean {
+    return hasOtherLinks(path, conversion, conversion === record ? 0 : earlierRecords(conversion).length + 1);
   }
 
   isNewRowBehind(file: FileReading, manifest: string): boolean {

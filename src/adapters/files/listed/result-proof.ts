@@ -18,7 +18,12 @@ import type { FileVerification } from '../../../device/built-in/files-adapter.ts
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { DATA_CIPHERS, type DataCipherName } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
 import { dataKeyAlgorithm } from '../../../primitives/formats/encrypted-data/data-key.ts';
-import { behindIv, HEAD_BYTES, readDataKeyFile } from '../../../primitives/formats/encrypted-data/data-key-file.ts';
+import {
+  behindIv,
+  type DataKeyFile,
+  HEAD_BYTES,
+  readDataKeyFile,
+} from '../../../primitives/formats/encrypted-data/data-key-file.ts';
 import {
   FINGERPRINT_METHODS,
   type Fingerprint,
@@ -396,6 +401,14 @@ async function proveDataKey(
   return sha256 === '' ? null : strong('sha256');
 }
 
+/** Reads the encrypted data key of a file that a record describes. Throws `data-invalid` if the file holds none. */
+export function dataKeyIn(path: string, { key, recipient = '', size }: EncryptedFile['encryption']): DataKeyFile {
+  const names = [key.id, key.label, recipient].map((text) => Buffer.from(text, 'hex'));
+  const file = readDataKeyFile(readRegularFile(path, HEAD_BYTES), size, names);
+  if (typeof file === 'string') throw failure('data-invalid', file);
+  return file;
+}
+
 /** These errors mean that the device cannot unwrap a data key, at least not with this key. */
 const UNABLE: ReadonlySet<string> = new Set(['argument-invalid', 'capability-missing', 'key-not-permitted']);
 
@@ -408,9 +421,7 @@ async function openInside(
   expected: Fingerprint | null,
   sha256: string,
 ): Promise<{ readonly fingerprint: Fingerprint | null } | null> {
-  const names = [key.locator.id, key.locator.label, encryption.recipient ?? ''].map((text) => Buffer.from(text, 'hex'));
-  const file = readDataKeyFile(readRegularFile(path, HEAD_BYTES), encryption.size, names);
-  if (typeof file === 'string') throw failure('data-invalid', file);
+  const file = dataKeyIn(path, encryption);
   const { algorithm: mechanism, iv } = encryption;
   const { bytes } = behindIv(file, Buffer.from(iv, 'hex'));
   const payload = file.bits === 0 ? null : ({ class: 'secret', type: 'aes', bits: file.bits } as const);

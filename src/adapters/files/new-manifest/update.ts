@@ -9,6 +9,8 @@ import type { FilesConnection } from '../../../device/built-in/connection.ts';
 import type { Cells } from '../../../device/built-in/file-states.ts';
 import { namesAndMore } from '../../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { orError } from '../../../primitives/errors/or-error.ts';
+import { reasonIn } from '../../../primitives/errors/problems.ts';
 import { removeFile } from '../../../primitives/storage/write-file.ts';
 import { copyRightsAt } from '../access-rights.ts';
 import { writeArtifact } from '../artifact.ts';
@@ -49,12 +51,18 @@ const MAX_HURRIED_MS = 60_000;
 const PAUSE_MS = 100;
 const MAX_PAUSES = 30;
 
-export const FOREIGN = 'already exists and cannot be read as a manifest';
+/** Returns the end of a sentence about a file in the place of the new manifest. */
+export function whyForeign({ path, bytes }: ManifestReading): string {
+  const error = bytes && orError(() => manifestFrom(bytes, path));
+  const cause = error instanceof KeyferryError ? ` (${reasonIn(error)})` : '';
+  return `already exists and cannot be read as a manifest${cause}`;
+}
 
 /** Says why writing the manifest would destroy something, as the end of a sentence about it. Otherwise null. */
-export async function obstacleIn({ path, manifest }: ManifestReading, old: string): Promise<string | null> {
+export async function obstacleIn(reading: ManifestReading, old: string): Promise<string | null> {
+  const { path, manifest } = reading;
   if (manifest === null) return null;
-  if (manifest === 'foreign') return FOREIGN;
+  if (manifest === 'foreign') return whyForeign(reading);
   const list = path === old ? manifest : readManifest(old);
   const mistake = await mistakeInNewRows({ path: old, manifest: list }, { path, manifest });
   return mistake && `has a row that keyferry cannot read and would lose (${mistake})`;

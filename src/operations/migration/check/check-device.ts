@@ -113,6 +113,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   for (const object of all) if (object.owners.length > 0) options.leave?.find(object);
   const destroyed = ledger.destroyedPairs(serial);
   const lone = all.filter((object) => standsAlone(object, ledger, destroyed));
+  options.leave?.noteObjects([...keys.map(namedKey), ...new Set([...lone, ...all.filter(isStray)])]);
   if (options.explain !== undefined) {
     const { namedObjects } = await import('./named-objects.ts');
     check.named = namedObjects(options.explain, { device: old.settings.name, keys, all, lone });
@@ -215,9 +216,12 @@ function* drained<Value>(values: Value[]): Iterable<Value> {
 export const standsAlone = (object: OtherObject, ledger: Ledger, isOfDestroyed: IsOfPair): boolean =>
   object.owners.length === 0 && !ledger.isTemporary(object) && !(isPublicObject(object) && isOfDestroyed(object));
 
+const isStray = ({ owners, bonds }: OtherObject): boolean =>
+  owners.length > 0 && bonds?.every(({ kind }) => kind === 'stray') === true;
+
 /** A certificate that only has the id of a key stands alone if that key is replaced or left behind. */
 function straysWithoutCopy(all: readonly OtherObject[], checked: readonly CheckedObject[]): readonly OtherObject[] {
-  const strays = all.filter(({ bonds }) => bonds?.every(({ kind }) => kind === 'stray'));
+  const strays = all.filter(isStray);
   const staying = new Set<string>();
   for (const object of strays.length === 0 ? [] : checked) {
     const { finding, copy, decision } = object.result;
@@ -485,6 +489,10 @@ class Check {
     if (decision === undefined || FINDINGS[result.finding].mayGo) return result;
     if (decision === 'changed')
       return { ...result, reason: `${result.reason}; it has changed since the decision`, isChanged: true };
+    if ('refusal' in decision) {
+      this.warnings.add(decision.refusal);
+      return { ...result, reason: `${result.reason}; ${decision.refusal}` };
+    }
     this.counter.addDecision(decision);
     return { ...result, decision };
   }

@@ -46,6 +46,10 @@ export type DataKeyAlgorithmName = keyof typeof DATA_KEY_ALGORITHMS;
 export const dataKeyAlgorithm = (name: string): DataKeyAlgorithm | undefined =>
   Object.hasOwn(DATA_KEY_ALGORITHMS, name) ? DATA_KEY_ALGORITHMS[name as DataKeyAlgorithmName] : undefined;
 
+/** True for an algorithm of files or data keys that can give wrong plaintext without an error. */
+export const lacksIntegrityCheck = (name: string): boolean =>
+  name === 'des3-cbc' || dataKeyAlgorithm(name)?.isAuthenticated === false;
+
 const AES_BYTES = [16, 24, 32] as const;
 
 /**

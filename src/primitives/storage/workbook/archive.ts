@@ -1,9 +1,9 @@
 /** Reads the XML parts of a workbook's ZIP archive as streams, and keeps the work within the limits. */
 import { posix } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { SaxesParser } from 'saxes';
 import { type Entry, fromBufferPromise, type ZipFile } from 'yauzl';
-import { declaredEncoding } from '../read-file.ts';
 
 /** The message is a part of a sentence, which says why the workbook is refused. */
 export class WorkbookError extends Error {
@@ -141,7 +141,7 @@ export class Archive {
     let checksum = 0;
     try {
       for await (const chunk of (await this.#zip.openReadStreamPromise(entry)) as AsyncIterable<Buffer>) {
-        decoder ??= new TextDecoder(declaredEncoding(chunk), { fatal: true });
+        decoder ??= new TextDecoder(getBOMEncoding(chunk) ?? undefined, { fatal: true });
         checksum = crc32(chunk, checksum);
         parser.write(decoder.decode(chunk, { stream: true }));
       }

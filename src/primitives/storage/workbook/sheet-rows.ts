@@ -1,14 +1,25 @@
-/** Reads the rows of one worksheet, with its merged and hidden cells. */
-import { cellAddress, type TableCell, type TableRow } from '../table.ts';
+/** Reads the rows of one worksheet, with its merged, hidden and struck-through cells. */
+import { cellAddress, type HiddenCells, type TableCell, type TableRow } from '../table.ts';
 import { type Archive, type Attributes, isTrue, WorkbookError } from './archive.ts';
 import { type CellContext, shownValue } from './shown-value.ts';
 
 export interface SheetRows {
   /** Only the rows that show something, from the top. */
   readonly rows: readonly TableRow[];
-  readonly hiddenLines: ReadonlySet<number>;
-  isHiddenColumn(column: number): boolean;
+  readonly hidden: HiddenCells;
+  /** True if a conditional format can strike cells through. Only a spreadsheet program knows which. */
+  readonly hasStrikingRule: boolean;
 }
+
+/** The numbers of the cell styles, conditional formats and shared strings that have struck-through text. */
+export type Strikes = Readonly<Record<'styles' | 'rules' | 'strings', Set<number>>>;
+
+export const isStrike = (name: string, { val = 'true' }: Attributes): boolean => name === 'strike' && isTrue(val);
+
+const STRUCK = {
+  problem: 'is struck through, so it is not clear whether it counts',
+  hint: 'delete the row if its key must not move, and otherwise empty the cell or remove the stroke',
+};
 
 type CellPosition = Pick<TableCell, 'line' | 'column'>;
 /** The cells of each row by its number. A row has gaps where it has no cells. */
@@ -50,7 +61,12 @@ const isFilled = (cell: Pick<TableCell, 'text' | 'flaw'> | undefined): boolean =
   cell !== undefined && (cell.text !== '' || cell.flaw !== undefined);
 
 /** The size that a sheet declares is ignored, because programs write wrong and huge ones. */
-export async function sheetRows(archive: Archive, part: string, context: CellContext): Promise<SheetRows> {
+export async function sheetRows(
+  archive: Archive,
+  part: string,
+  context: CellContext,
+  strikes: Strikes,
+): Promise<SheetRows> {
   const grid: Grid = new Map();
   const merged: string[] = [];
   const hiddenLines = new Set<number>();
@@ -58,21 +74,29 @@ export async function sheetRows(archive: Archive, part: string, context: CellCon
   // Rows and cells may lack their addresses, and then follow the one before.
   let [line, column] = [0, 0];
   let cell: Attributes | undefined;
-  let [isFormula, hasValue] = [false, false];
+  let [isFormula, hasValue, hasStruckRun, hasStrikingRule] = [false, false, false, false];
+  let rowStyle: string | undefined;
   await archive.read(part, {
     open(name, attributes, parent) {
       if (name === 'c' && parent === 'row') {
-        [cell, isFormula, hasValue] = [attributes, false, false];
+        [cell, isFormula, hasValue, hasStruckRun] = [attributes, false, false, false];
         ({ line, column } = attributes.r === undefined ? { line, column: column + 1 } : placeOf(attributes.r));
       } else if (parent === 'c') {
         isFormula ||= name === 'f';
         hasValue ||= name === 'v';
+      } else if (isStrike(name, attributes)) {
+        // Newer conditional formats have their fonts in the sheet itself.
+        if (parent === 'font') hasStrikingRule = true;
+        else hasStruckRun = true;
+      } else if (name === 'cfRule') {
+        hasStrikingRule ||= strikes.rules.has(Number(attributes.dxfId));
       } else if (name === 'row' && parent === 'sheetData') {
         [line, column] = [attributes.r === undefined ? line + 1 : placeOf(`A${attributes.r}`).line, 0];
-        if (!isTrue(attributes.hidden) && attributes.ht !== '0') return;
+        rowStyle = isTrue(attributes.customFormat) ? attributes.s : undefined;
+        if (!isTrue(attributes.hidden) && Number(attributes.ht) !== 0) return;
         archive.spend('cells');
         hiddenLines.add(line);
-      } else if (name === 'col' && isTrue(attributes.hidden)) {
+      } else if (name === 'col' && (isTrue(attributes.hidden) || Number(attributes.width) === 0)) {
         archive.spend('parts, sheets and styles');
         hiddenColumns.push([Number(attributes.min), Number(attributes.max)]);
       } else if (name === 'mergeCell') {
@@ -84,9 +108,14 @@ export async function sheetRows(archive: Archive, part: string, context: CellCon
     text(value) {
       if (cell === undefined) return;
       const { t: type = 'n', s: style = '0' } = cell;
+      const isStruck =
+        hasStruckRun ||
+        strikes.styles.has(Number(cell.s ?? rowStyle ?? 0)) ||
+        (type === 's' && strikes.strings.has(Number(value)));
       cell = undefined;
       const pattern = Number(style) < context.patterns.length ? context.patterns[Number(style)] : 'General';
-      const { text, storedAs, flaw } = shownValue({ type, value, pattern, isFormula, hasValue }, context);
+      const shown = shownValue({ type, value, pattern, isFormula, hasValue }, context);
+      const { text, storedAs, flaw = isStruck && text !== '' ? STRUCK : undefined } = shown;
       if (!isFilled({ text, flaw })) return;
       const row = grid.get(line) ?? [];
       if (row[column - 1] !== undefined)
@@ -106,11 +135,8 @@ export async function sheetRows(archive: Archive, part: string, context: CellCon
       grid.delete(at);
       return row;
     });
-  return {
-    rows,
-    hiddenLines,
-    isHiddenColumn: (at) => hiddenColumns.some(([first, last]) => at >= first && at <= last),
-  };
+  const hasColumn = (at: number): boolean => hiddenColumns.some(([first, last]) => at >= first && at <= last);
+  return { rows, hidden: { lines: hiddenLines, hasColumn }, hasStrikingRule };
 }
 
 function cornersOf(range: string): readonly [CellPosition, CellPosition] {

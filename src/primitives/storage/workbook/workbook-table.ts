@@ -1,4 +1,4 @@
-/** Chooses the sheet of a workbook that has the table, and says what the table has that people do not see. */
+/** Chooses the sheet of a workbook that has the table. */
 import { namesAndMore } from '../../encoding/wording.ts';
 import { suggestion } from '../../schema/nearest.ts';
 import { type HeadingTest, type Table, type TableRow, tableIn } from '../table.ts';
@@ -67,16 +67,12 @@ function chosenFrom<Columns>(sheets: readonly ReadSheet<Columns>[]): WorkbookTab
     row.slice(1).every(({ text, flaw }) => !text && (!flaw || flaw.isMerged));
   const table = sheet?.table ?? (rows.every(isSingle) ? { heading: [], columns: null, rows } : null);
   if (sheet === undefined || table === null) return { table, notes: [] };
-  const headingLine = table.heading[0]?.line ?? 0;
-  const lines = rows.flatMap(([cell]) =>
-    cell !== undefined && cell.line > headingLine && sheet.hiddenLines.has(cell.line) ? String(cell.line) : [],
-  );
-  const columns = table.heading.flatMap(({ text, column }) => (text && sheet.isHiddenColumn(column) ? text : []));
+  if (sheet.hasStrikingRule)
+    return {
+      problem: `a conditional format of the sheet ${sheet.name} can strike rows through, so it is not clear which rows count`,
+      hint: 'delete the rows of the keys that must not move, and remove that rule',
+    };
   const others = sheets.filter((each) => each !== sheet);
-  const notes = [
-    lines.length > 0 && `hidden rows count like all others: ${namesAndMore(lines, MAX_NAMES)}`,
-    columns.length > 0 && `hidden columns count like all others: ${namesAndMore(columns, MAX_NAMES)}`,
-    others.length > 0 && `only the sheet ${sheet.name} counts, and not ${namesOf(others)}`,
-  ];
-  return { table, notes: notes.filter((note) => note !== false) };
+  const notes = others.length > 0 ? [`only the sheet ${sheet.name} counts, and not ${namesOf(others)}`] : [];
+  return { table: { ...table, hidden: sheet.hidden }, notes };
 }

@@ -1,6 +1,6 @@
 /** Opens a workbook (xlsx, ECMA-376): its worksheets, and the texts and number formats that their cells share. */
 import { Archive, isTrue, WorkbookError } from './archive.ts';
-import { cellCounter, type SheetRows, sheetRows } from './sheet-rows.ts';
+import { cellCounter, isStrike, type SheetRows, type Strikes, sheetRows } from './sheet-rows.ts';
 import { builtInPattern } from './shown-value.ts';
 
 export interface Sheet {
@@ -26,9 +26,10 @@ export async function worksheetsOf(bytes: Uint8Array, isRead: (name: string) => 
     [[...related.values()].find(({ type }) => type === kind)?.part, `xl/${kind}.xml`].find(
       (part) => part !== undefined && archive.has(part),
     );
+  const strikes: Strikes = { styles: new Set(), rules: new Set(), strings: new Set() };
   const context = {
     strings: [] as readonly string[],
-    patterns: await patternsIn(archive, partOf('styles')),
+    patterns: await patternsIn(archive, partOf('styles'), strikes),
     is1904: false,
     isUncalculated: false,
   };
@@ -47,35 +48,51 @@ export async function worksheetsOf(bytes: Uint8Array, isRead: (name: string) => 
       if (type === undefined && !isHidden) throw new WorkbookError(`its sheet ${name} is missing`);
       if (type !== 'worksheet') return;
       if (isRead(name)) readParts.push(part);
-      sheets.push({ name, isHidden, read: () => sheetRows(archive, part, context) });
+      sheets.push({ name, isHidden, read: () => sheetRows(archive, part, context, strikes) });
     },
   });
   if (sheets.length === 0) throw new WorkbookError('it has no sheet with cells');
   await archive.requireRoom('cells', readParts, cellCounter());
-  context.strings = await stringsIn(archive, partOf('sharedStrings'));
+  context.strings = await stringsIn(archive, partOf('sharedStrings'), strikes);
   return sheets;
 }
 
-async function stringsIn(archive: Archive, part: string | undefined): Promise<readonly string[]> {
+async function stringsIn(archive: Archive, part: string | undefined, strikes: Strikes): Promise<readonly string[]> {
   const strings: string[] = [];
   if (part === undefined) return strings;
   await archive.requireRoom('shared strings', [part], (text) => text.match(/<(\w+:)?si[\s>/]/g)?.length ?? 0);
   await archive.read(part, {
-    open: (name) => name === 'si' && archive.spend('shared strings'),
+    open(name, attributes) {
+      if (name === 'si') archive.spend('shared strings');
+      else if (isStrike(name, attributes)) strikes.strings.add(strings.length);
+    },
     text: (text) => strings.push(text),
   });
   return strings;
 }
 
-async function patternsIn(archive: Archive, part: string | undefined): Promise<readonly (string | undefined)[]> {
+/** Returns the number format of each cell style, and adds the struck-through styles to `strikes`. */
+async function patternsIn(
+  archive: Archive,
+  part: string | undefined,
+  strikes: Strikes,
+): Promise<readonly (string | undefined)[]> {
   const own = new Map<number, string | undefined>();
   const ids: number[] = [];
+  const struckFonts = new Set<number>();
+  let [font, rule, isInRule] = [-1, -1, false];
   if (part !== undefined)
     await archive.read(part, {
-      open(name, { numFmtId = '0', formatCode }, parent) {
+      open(name, attributes, parent) {
+        const { numFmtId = '0', fontId = '0', formatCode } = attributes;
         if (name === 'numFmt' && parent === 'numFmts') own.set(Number(numFmtId), formatCode);
-        else if (name === 'xf' && parent === 'cellXfs') ids.push(Number(numFmtId));
-        else return;
+        else if (name === 'font' && parent === 'fonts') [font, isInRule] = [font + 1, false];
+        else if (name === 'dxf') [rule, isInRule] = [rule + 1, true];
+        else if (isStrike(name, attributes)) (isInRule ? strikes.rules : struckFonts).add(isInRule ? rule : font);
+        else if (name === 'xf' && parent === 'cellXfs') {
+          if (struckFonts.has(Number(fontId))) strikes.styles.add(ids.length);
+          ids.push(Number(numFmtId));
+        } else return;
         archive.spend('parts, sheets and styles');
       },
     });
