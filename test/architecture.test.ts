@@ -40,6 +40,7 @@ const EXCEPTIONS: ArchitectureExceptions = {
       'the composition root of a device host: a process of its own, tied to the one that forked it',
     'src/records/journal/postgres/connect.ts':
       'the PostgreSQL client reads its settings from the environment, like psql',
+    'src/records/journal/postgres/tls-mode.ts': 'the PostgreSQL client reads its TLS settings there too',
     'src/records/journal/postgres/password.ts':
       'the PostgreSQL client reads its password from the environment, like psql',
   },

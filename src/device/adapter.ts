@@ -165,7 +165,10 @@ export interface Finding {
     | 'shared-iv'
     | 'unusable-key'
     | 'no-pair-proof';
-  /** For the cause lacks-usage: the usages to choose from. For lost-restrictions and shared-iv: the names for allow-lost. */
+  /**
+   * For the cause lacks-usage, these are the usages to choose from. For lost-restrictions and shared-iv, they are the
+   * words for allow-lost.
+   */
   readonly values?: readonly string[];
   /** For `note`: it only repeats what the plan is for, so a short plan leaves it out. */
   readonly isRoutine?: true;

@@ -147,7 +147,7 @@ export const NEEDS = {
   }),
   'old-versions': need({
     title: 'old versions of converted files',
-    blocks: ['check', 'destroy', 'bare-destroy', 'planned-destroy'],
+    blocks: ['check', 'destroy', 'planned-destroy'],
     warns: [],
     judge: oldVersions,
   }),

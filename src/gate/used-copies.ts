@@ -1,4 +1,4 @@
-/** After a move, applications use the copy. So a copy is given up for its original only if nothing speaks against it. */
+/** After a move, applications use the copy. So it is given up for its original only if nothing speaks against that. */
 import { onCode, refOn } from '../device/proof/material.ts';
 import { COPY_LOSS } from '../primitives/keys/allowed-losses.ts';
 import { hasComeFrom } from '../records/ledger/way-back.ts';

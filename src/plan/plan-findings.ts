@@ -14,6 +14,7 @@ import { mayRun, previewArguments } from './steps/preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './steps/routes.ts';
 import { leakIn } from './steps/simulator-leaks.ts';
 import { type PreviewContext, previewCalls } from './steps/step-preview.ts';
+import { takenNameFindings } from './target/name-findings.ts';
 import { placesOf, prepareProblems } from './target/target-room.ts';
 
 export interface PlanFindings {
@@ -87,7 +88,10 @@ async function previewOnce(step: Step, context: PreviewContext): Promise<readonl
     }
     const args = previewArguments(step, context.planScope);
     const [findings = []] = await previewCalls(step, [args], [], context);
-    return [...(await gateFindings(step, args, null, context)), ...findings];
+    const once = { record: null, there: null, scope: context.planScope };
+    const isTemporary = step === context.playbook.canary;
+    const names = isTemporary ? [] : await takenNameFindings(step, once, { args, findings }, context);
+    return [...(await gateFindings(step, args, null, context)), ...findings, ...names];
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'argument-invalid') {
       return [{ level: 'block', reason: error.message }];

@@ -344,7 +344,7 @@ describe('the output', () => {
     expect(terminal('NO_COLOR=1').stdout).not.toContain('\u001b[3');
   });
 
-  test.each(['plan playbook.yaml --items', '--help'])(
+  test.each(['plan playbook.yaml --items -i prefix=', '--help'])(
     'of %s ends without an error when its reader closes the pipe',
     (command) => {
       const piped = spawnSync('bash', ['-c', `node '${MAIN}' ${command} | head -1 > first; echo "\${PIPESTATUS[0]}"`], {

@@ -104,7 +104,7 @@ test('a retry leaves out a key whose label was taken meanwhile, until the other 
   await fixture.json(1, 'resume', run);
   await relabel(fixture, 'source', 'away', 'master', { ID: Buffer.of(1) });
   await generate(fixture, 'target', 'master/a7');
-  const retry = async (): Promise<number> => {
+  const retry = async () => {
     const { code } = await fixture.keyferry('retry', run, '--yes');
     if (code !== 4) return code;
     await fixture.sign();
@@ -170,4 +170,12 @@ test('keys that share an id on the old device get successors one after the other
     await generate(fixture, 'source', name, false);
     expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
   }
+});
+
+test('a step that runs once gives no taken label to a key that stays', async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, 'target', 'master/01');
+  await expect(generate(fixture, 'target', 'master/02')).rejects.toThrow(/already has another key with the label/);
+  await generate(fixture, 'target', 'other/02');
+  expect(await fixture.labels('target')).toEqual(['master', 'other']);
 });

@@ -156,7 +156,7 @@ test('the certificate of a key on a YubiHSM gives the subject of the CSR, and it
     'lose.yaml',
     `keyferry: 1\nplaybook: lose\ndevices: { source: yubihsm }\nkeys: { from: source, where: 'key.label == "reused" && key.class == "private"' }\neach:\n  - { do: source.delete-key, with: { key: "\${{ key }}" } }\n`,
   );
-  await fixture.json(0, 'run', 'lose.yaml', '--yes', '--home', 'earlier');
+  await fixture.json(0, 'run', 'lose.yaml', '--yes', '--home', 'earlier', '--override', 'the key is lost');
   await prepare(fixture, 'source: yubihsm', [ec('other', '0201')]);
 
   fixture.describe(`inputs: { ${STATED} }\n${trusting('other', 'plain')}`);

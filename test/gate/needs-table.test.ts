@@ -118,10 +118,10 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['the user has the new key', 'aes', [CLUSTERS, copy({ sharing: { owners: ['shop'], users: [] } })], 'met', 'met', 'met', '-', 'met', 'run'],
     ['the new device has no users', 'aes', [CLUSTERS, to({ name: 'pkcs11' })], 'met', 'met', 'met', '-', 'met', 'run'],
     ['neither key has a use', 'aes', [source({ uses: [] }), copy({ uses: [] })], 'no-use', 'no-use', 'no-use', '-', '-', 'run'],
-    ['the public key has arrived', 'signer', [], 'met', 'met', 'note', '-', 'met', 'run'],
-    ['the public key is missing', 'signer', [NO_PUBLIC_KEY], 'lost-public-key', 'lost-public-key', 'note', '-', 'lost-public-key', 'run'],
-    ['the public key cannot verify', 'signer', [copy({ uses: [] }, 1)], 'lost-public-key', 'lost-public-key', 'note', '-', 'lost-public-key', 'run'],
-    ['the public key is given up', 'signer', [NO_PUBLIC_KEY, allowing('verify')], 'says', 'says', 'note', '-', 'says', 'run'],
+    ['the public key has arrived', 'signer', [], 'met', 'met', 'lost-public-key', '-', 'met', 'run'],
+    ['the public key is missing', 'signer', [NO_PUBLIC_KEY], 'lost-public-key', 'lost-public-key', 'lost-public-key', '-', 'lost-public-key', 'run'],
+    ['the public key cannot verify', 'signer', [copy({ uses: [] }, 1)], 'lost-public-key', 'lost-public-key', 'lost-public-key', '-', 'lost-public-key', 'run'],
+    ['the public key is given up', 'signer', [NO_PUBLIC_KEY, allowing('verify')], 'says', 'says', 'lost-public-key', '-', 'says', 'run'],
     ['the new device has no public objects', 'signer', [NO_PUBLIC_KEY, to(yubihsm)], 'met', 'met', 'met', '-', 'met', 'run'],
   ],
   certificates: [
@@ -133,10 +133,10 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
   hash: [
     ['the key is no HMAC key', 'aes', [to(kms)], '-', '-', '-', '-', '-', '-'],
     ['the new key computes any hash', 'hmac', [], '-', '-', '-', '-', '-', '-'],
-    ['nobody has named it', 'hmac', [to(kms), copy({ hmacHash: 'sha512' })], 'guessed-hash', 'guessed-hash', 'note', '-', 'guessed-hash', 'run'],
-    ['it is the named one', 'hmac', [to(kms), copy({ hmacHash: 'sha512' }), asking({ hmacHash: 'sha512' })], 'says', 'says', 'note', '-', 'says', 'run'],
-    ['it is another one', 'hmac', [to(kms), copy({ hmacHash: 'sha512' }), asking({ hmacHash: 'sha256' })], 'other-hash', 'other-hash', 'note', '-', 'other-hash', 'run'],
-    ['the device does not show it', 'hmac', [to(kms), asking({ hmacHash: 'sha256' })], 'other-hash', 'other-hash', 'note', '-', 'other-hash', 'run'],
+    ['nobody has named it', 'hmac', [to(kms), copy({ hmacHash: 'sha512' })], 'guessed-hash', 'guessed-hash', 'guessed-hash', '-', 'guessed-hash', 'run'],
+    ['it is the named one', 'hmac', [to(kms), copy({ hmacHash: 'sha512' }), asking({ hmacHash: 'sha512' })], 'says', 'says', 'guessed-hash', '-', 'says', 'run'],
+    ['it is another one', 'hmac', [to(kms), copy({ hmacHash: 'sha512' }), asking({ hmacHash: 'sha256' })], 'other-hash', 'other-hash', 'guessed-hash', '-', 'other-hash', 'run'],
+    ['the device does not show it', 'hmac', [to(kms), asking({ hmacHash: 'sha256' })], 'other-hash', 'other-hash', 'guessed-hash', '-', 'other-hash', 'run'],
   ],
   'kms-key': [
     ['no row names one', 'aes', [to(kms)], '-', '-', '-', '-', '-', '-'],
@@ -147,8 +147,8 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
   'kms-usage': [
     ['no row names one', 'signer', [to(kms)], '-', '-', '-', '-', '-', '-'],
     ['the new key can have several', 'signer', [SIGNING], '-', '-', '-', '-', '-', '-'],
-    ['it is the one in the row', 'signer', [to(kms), SIGNING], 'met', 'met', 'note', '-', 'met', 'run'],
-    ['it is another one', 'rsa', [to(kms), SIGNING], 'other-usage', 'other-usage', 'note', '-', 'other-usage', 'run'],
+    ['it is the one in the row', 'signer', [to(kms), SIGNING], 'met', 'met', 'other-usage', '-', 'met', 'run'],
+    ['it is another one', 'rsa', [to(kms), SIGNING], 'other-usage', 'other-usage', 'other-usage', '-', 'other-usage', 'run'],
   ],
   'unlisted-data': [
     ['the key cannot decrypt', 'signer', [], '-', '-', '-', '-', '-', '-'],
@@ -165,20 +165,20 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['somebody speaks for them', 'signer', [TRUSTED], '-', '-', '-', '-', 'says', '-'],
   ],
   name: [
-    ['it finds only the new key', 'aes', [], 'met', 'met', 'note', '-', 'met', 'run'],
-    ['the new key was renamed', 'aes', [copy({ label: 'shop' })], 'met', 'met', 'note', '-', 'met', 'run'],
+    ['it finds only the new key', 'aes', [], 'met', 'met', 'taken-name', '-', 'met', 'run'],
+    ['the new key was renamed', 'aes', [copy({ label: 'shop' })], 'met', 'met', 'taken-name', '-', 'met', 'run'],
     ['a foreign key has its label and id', 'aes', [further('target', FOREIGN), allowing('name')], 'shared-name', 'shared-name', 'shared-name', '-', 'shared-name', 'run'],
-    ['a foreign key has its label', 'aes', [further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
-    ['so it is on a YubiHSM', 'aes', [to(yubihsm), further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
-    ['its applications search by id', 'aes', [further('target', { ...FOREIGN, id: '02' }), allowing('name')], 'says', 'says', 'note', '-', 'says', 'run'],
-    ['a foreign public key has the label of its public key', 'signer', [further('target', { ...FOREIGN, id: '02', class: 'public' })], 'taken-name', 'taken-name', 'note', '-', 'taken-name', 'run'],
-    ['two old public keys had no label', 'signer', [UNLABELLED, further('target', { ...FOREIGN, id: '02', class: 'public' })], 'met', 'taken-name', 'note', '-', 'met', 'run'],
-    ['a foreign key has its id', 'aes', [further('target', { ...FOREIGN, label: 'shop' })], 'met', 'met', 'note', '-', 'met', 'run'],
-    ['a key of another class has its label', 'aes', [further('target', { ...FOREIGN, id: '02', class: 'private' })], 'met', 'met', 'note', '-', 'met', 'run'],
-    ['two old keys have shared the label', 'aes', [further('old', { ...FOREIGN, id: '02' }), further('target', { ...FOREIGN, id: '02' })], 'met', 'met', 'note', '-', 'met', 'run'],
-    ['the copy has the name of another old key', 'aes', TWIN, 'lost-name', 'lost-name', 'note', '-', 'met', 'run'],
-    ['the id of the second name finds nothing', 'aes', [...TWIN, allowing('name')], 'lost-name', 'lost-name', 'note', '-', 'met', 'run'],
-    ['that other key has other material', 'aes', [further('old', { ...FOREIGN, label: 'shop', id: '02' }), copy({ label: 'shop', id: '02' })], 'met', 'met', 'note', '-', 'met', 'run'],
+    ['a foreign key has its label', 'aes', [further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'taken-name', '-', 'taken-name', 'run'],
+    ['so it is on a YubiHSM', 'aes', [to(yubihsm), further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'taken-name', '-', 'taken-name', 'run'],
+    ['its applications search by id', 'aes', [further('target', { ...FOREIGN, id: '02' }), allowing('name')], 'says', 'says', 'taken-name', '-', 'says', 'run'],
+    ['a foreign public key has the label of its public key', 'signer', [further('target', { ...FOREIGN, id: '02', class: 'public' })], 'taken-name', 'taken-name', 'taken-name', '-', 'taken-name', 'run'],
+    ['two old public keys had no label', 'signer', [UNLABELLED, further('target', { ...FOREIGN, id: '02', class: 'public' })], 'met', 'taken-name', 'taken-name', '-', 'met', 'run'],
+    ['a foreign key has its id', 'aes', [further('target', { ...FOREIGN, label: 'shop' })], 'met', 'met', 'taken-name', '-', 'met', 'run'],
+    ['a key of another class has its label', 'aes', [further('target', { ...FOREIGN, id: '02', class: 'private' })], 'met', 'met', 'taken-name', '-', 'met', 'run'],
+    ['two old keys have shared the label', 'aes', [further('old', { ...FOREIGN, id: '02' }), further('target', { ...FOREIGN, id: '02' })], 'met', 'met', 'taken-name', '-', 'met', 'run'],
+    ['the copy has the name of another old key', 'aes', TWIN, 'lost-name', 'lost-name', 'taken-name', '-', 'met', 'run'],
+    ['the id of the second name finds nothing', 'aes', [...TWIN, allowing('name')], 'lost-name', 'lost-name', 'taken-name', '-', 'met', 'run'],
+    ['that other key has other material', 'aes', [further('old', { ...FOREIGN, label: 'shop', id: '02' }), copy({ label: 'shop', id: '02' })], 'met', 'met', 'taken-name', '-', 'met', 'run'],
   ],
   backups: [
     ['the pair opens none', 'signer', [], '-', '-', '-', '-', '-', '-'],
@@ -256,10 +256,11 @@ test('a receipt of release 0.5 allows no destruction, and says how to renew it',
   });
 });
 
-test('the note about a receipt of release 0.6 names the fact and the way on', async () => {
-  expect(await answerOf('uses', worldWith('signer'), 'receipt of 0.6')).toHaveProperty('warnings', [
-    expect.stringMatching(/the public key of a copy.*upgrade keyferry at the other site, then run handover-6-ask/),
-  ]);
+test('a receipt of release 0.6 keeps the key, and the reason names the missing fact and the way on', async () => {
+  expect(await answerOf('uses', worldWith('signer'), 'receipt of 0.6')).toMatchObject({
+    state: 'open',
+    reason: expect.stringMatching(/public key.*upgrade keyferry at the other site, then run handover-6-ask/),
+  });
 });
 
 test('the verdict shows a label that no list has chosen', async () => {

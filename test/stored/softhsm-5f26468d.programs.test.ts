@@ -40,6 +40,7 @@ test('a backup of release 5f26468d is restored to SoftHSM from its folder and th
   const parcel = '{ adapter: parcel, driver: folder, path: backup }';
   await writeFile(join(backup.dir, 'devices.yaml'), `devices:\n  target: ${target}\n  parcel: ${parcel}\n`);
 
-  expect(await backup.json('run', 'hsm-restore', '-i', 'name=backup-2026', '--yes')).toMatchObject(done(3));
+  const inputs = ['-i', 'name=backup-2026', '-i', 'allow_lost=signature'];
+  expect(await backup.json('run', 'hsm-restore', ...inputs, '--yes')).toMatchObject(done(3));
   expect((await backup.keyNames('target')).filter((name) => !name.startsWith('backup-2026'))).toEqual(original);
 });

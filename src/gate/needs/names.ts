@@ -25,22 +25,17 @@ const CONSENT = `if its applications search by id, add ${NAME_LOSS} to the input
 export async function names(key: KeyAtRisk): Promise<Answer> {
   const { stays, search, copy } = key;
   if (copy === undefined) return notConcerned('no-substitute');
-  const answer = await withoutConsent(key, copy);
-  if (answer.state !== 'open' || answer.finding === 'shared-name' || answer.finding === 'lost-name') return answer;
-  if (search.allowedLosses?.includes(NAME_LOSS)) return met(stays.consent([NAME_LOSS]));
-  return { ...answer, reason: `${answer.reason}; ${CONSENT}` };
-}
-
-async function withoutConsent(key: KeyAtRisk, copy: CopyDescription): Promise<Answer> {
   const rival = await copy.rival();
   if (rival.state === 'unknown') return withoutFact(key, copy, rival, SOUGHT);
   const other = valueIn(rival) ?? null;
   if (other?.by === 'label-and-id') return sharedName(copy);
   const nameless = await underOtherName(key, copy);
   if (nameless !== undefined) return nameless;
-  if (other !== null) return takenName(copy, other);
   if (rival.state === 'cannot-have') return notConcerned('no-token-name');
-  return met(key.stays.shownBy(copy, 'no key from elsewhere with the same name'));
+  if (other === null) return met(stays.shownBy(copy, 'no key from elsewhere with the same name'));
+  if (search.allowedLosses?.includes(NAME_LOSS)) return met(stays.consent([NAME_LOSS]));
+  const taken = takenName(copy, other);
+  return { ...taken, reason: `${taken.reason}; ${CONSENT}` };
 }
 
 /** Returns undefined unless the copy has the name of another old key, or nobody knows that. */

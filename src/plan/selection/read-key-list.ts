@@ -73,6 +73,7 @@ const FURTHER_TITLES = ['elsewhere', 'trust-statement', 'adopt-successor', 'hmac
 function meantColumn(title: string): string | undefined {
   const [, part] = /^(?:new|target|destination)[\s_-]*(?:key[\s_-]*)?(label|name|id)s?$/i.exec(title) ?? [];
   if (part !== undefined) return part.toLowerCase() === 'id' ? 'new-id' : 'new-label';
+  if (resemblesPreparedColumn(title)) return PREPARED_COLUMN;
   if (/^rename[\s_-]*(to)?$/i.test(title)) return 'new-label';
   const near = resembledTitle(title, [...ALL_TITLES, ...FURTHER_TITLES]);
   const [first = near] = Object.values<readonly string[]>(TITLES).find((titles) => titles.includes(near ?? '')) ?? [];
@@ -217,9 +218,6 @@ function rowsOf(
   const preparedAt = heading.findIndex(({ text }) => isPreparedColumn(text));
   for (const cell of heading.filter(({ text }, at) => isPreparedColumn(text) && at !== preparedAt))
     refuse(cell, `the column ${cell.text} would be ignored`, `prepared keys belong into ${PREPARED_COLUMN}, once`);
-  // People also keep their own notes about KMS keys under such titles, so the list is not refused.
-  for (const { text } of preparedAt >= 0 ? [] : heading.filter(({ text }) => resemblesPreparedColumn(text)))
-    notes.push(`keyferry ignores the column ${text}; to import into prepared keys, call it ${PREPARED_COLUMN}`);
 
   if (titleRows)
     notes.push(`keyferry ignores ${quantity(titleRows, 'row')} above the heading in row ${heading[0]?.line}`);
@@ -241,11 +239,20 @@ function rowsOf(
       refuse(cell, `the column ${cell.text} is hidden, so it is not clear whether it counts`, 'show it, or delete it');
   // The list from `survey` has an empty column for waves. A script may add its own column after it.
   const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
-  for (const [at, { text }] of heading.entries()) {
-    const hasOwnNote = preparedAt < 0 && resemblesPreparedColumn(text);
-    const isWave = text.toLowerCase() === 'wave';
-    const meant = isDecisive(at) || hasOwnNote || isWave ? undefined : meantColumn(text);
-    if (meant !== undefined) notes.push(`keyferry ignores the column ${text}, which resembles ${meant}`);
+  const lacking = Object.entries({
+    'new-label': columns?.newLabel ?? -1,
+    'new-id': columns?.newId ?? -1,
+    'adopt-successor': successorAt,
+    'hmac-hash': hashAt,
+    [PREPARED_COLUMN]: preparedAt,
+  }).flatMap(([title, at]) => (at < 0 ? title : []));
+  for (const [at, cell] of heading.entries()) {
+    const meant = isDecisive(at) || cell.text.toLowerCase() === 'wave' ? undefined : meantColumn(cell.text);
+    if (meant === undefined) continue;
+    // Without such a column, a key gets a name, a successor or a KMS key that nobody wanted.
+    if (lacking.includes(meant))
+      refuse(cell, `the column ${cell.text} resembles ${meant}`, `call it ${meant}, or give it a title of its own`);
+    else notes.push(`keyferry ignores the column ${cell.text}, which resembles ${meant}`);
   }
 
   const AS_TEXT = 'format the column as text, and type the value again';

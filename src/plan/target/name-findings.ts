@@ -5,7 +5,7 @@ import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import type { Gate } from '../../gate/gate.ts';
 import type { LabelOnDevice, NameQuestion } from '../../gate/shared-names.ts';
-import type { Step } from '../../playbook/model.ts';
+import type { Playbook, Step } from '../../playbook/model.ts';
 import { failureOfKey } from '../../primitives/errors/key-failure.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import { changeIn } from '../../primitives/keys/attribute-change.ts';
@@ -13,7 +13,7 @@ import { isKeyRef, type Locator, labelHex, labelText, renamed } from '../../prim
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import { factOf } from '../steps/gated-steps.ts';
-import { isKept } from '../steps/routes.ts';
+import { isDeletedAgain } from '../steps/routes.ts';
 import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
 import { cannotCompare } from './unproven-keys.ts';
 
@@ -123,7 +123,7 @@ export async function takenNameFindings(
   }
   const rival = isArrival
     ? name && (await rivalOf(gate, { old: record.locator, name, vacated, args, isSuccessor: fact === 'successor' }))
-    : isKept(step, playbook) && (await ownerOfLabel(gate, givenLabel(step, args, holder), vacated));
+    : isLasting(step, playbook) && (await ownerOfLabel(gate, givenLabel(step, args, holder), vacated));
   if (!rival) return [];
   const fault = `${device} already has ${rival}, so applications that search by label may get the wrong one`;
   const allowed = [draft.scope.inputs.allow_lost, args['allow-lost']].flatMap(lossesIn);
@@ -134,6 +134,9 @@ export async function takenNameFindings(
   const consent = `if all applications search by id, add ${NAME_LOSS} to the input allow_lost${missing}`;
   return [{ level: 'block', reason: `${fault}; ${way}; ${consent}` }];
 }
+
+const isLasting = (step: Step, { prepare, each, afterEach, finally: last }: Playbook): boolean =>
+  !isDeletedAgain(step, [...prepare, ...each, ...afterEach, ...last]);
 
 const withLabel = (label: string, id: string): string => `with the label "${labelText(label)}"${id && ` (id ${id})`}`;
 

@@ -115,6 +115,8 @@ export class Ledger {
   readonly lastingRuns = new Set<string>();
   /** The marks of the keys that runs create for themselves. */
   readonly runMarks: string[] = [];
+  /** The wrapping keys that runs have generated without a mark, and have left on a device. */
+  readonly wrappingKeys: Locator[] = [];
   /** When the newest fact was established, in milliseconds since the epoch. */
   knownAt = 0;
   /** True if a service has got the material of any key. */
@@ -587,7 +589,9 @@ export class Ledger {
 
   /** True for a key that keyferry has generated for its own work, in a run or for a folder. */
   isOwnKey(key: Locator): boolean {
-    return this.isTemporary(key) || this.folders.owns(key);
+    const isLeft = ({ serial, id, label }: Locator): boolean =>
+      serial === key.serial && id === key.id && label === key.label;
+    return this.isTemporary(key) || this.folders.owns(key) || this.wrappingKeys.some(isLeft);
   }
 
   isTemporary(object: Pick<Locator, 'id' | 'label'>): boolean {

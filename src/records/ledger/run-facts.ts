@@ -15,6 +15,7 @@ import { readHash } from '../../primitives/keys/hmac-hash.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../../primitives/keys/key-record.ts';
 import { markText } from '../../primitives/keys/run-mark.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
+import type { LeftWrappingKey } from '../journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { pinnedDocument } from '../plans/digest.ts';
 import { factLines, isUnwrittenManifest, namedDifferences, onlyCompletesCopy } from '../plans/facts.ts';
@@ -35,6 +36,7 @@ import { objectName } from './record-facts.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
   readonly leftovers?: readonly { readonly object: string }[];
+  readonly wrappingKeys?: readonly LeftWrappingKey[];
   readonly plan: PlanHead;
   /** The phase of the run. */
   readonly state: string;
@@ -190,6 +192,7 @@ class RunFacts {
     this.#statement = statementIn(plan.inputs);
     this.#by = witnessOf(run, plan);
     ledger.runMarks.push(markText(run, 'run'), markText(run, 'item'));
+    for (const { locator } of record.wrappingKeys ?? []) ledger.wrappingKeys.push(locator);
     ledger.knownAt = Math.max(ledger.knownAt, record.startedAt);
     if (LASTING.some((fact) => this.#has(fact))) ledger.lastingRuns.add(run);
     if (migration !== undefined && !record.isRollback) this.#addTransfers(migration);

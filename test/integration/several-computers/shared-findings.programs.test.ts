@@ -246,6 +246,7 @@ test.each([
   const { one, two, journal } = await withObjection();
   cpSync(join(one.dir, 'data'), join(two.dir, 'data'), { recursive: true });
   change(two);
+  two.acceptResults();
   two.describe(LISTED);
   await two.migrate(code === 0 ? 0 : 4, '--allow-plaintext', '--cut-over', ...journal);
   await two.json(code, 'check', ...journal);

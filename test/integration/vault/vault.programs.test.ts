@@ -163,7 +163,7 @@ test('old keys that are switched off are destroyed only if Vault still has their
 test('a certificate chain moves into Vault and out again, and check counts it', async () => {
   const fixture = new PlaybookFixture();
   writeCertifiedKeys(files);
-  const settings = 'adapter: vault, driver: simulated, state: state/target';
+  const settings = 'adapter: vault, driver: simulated, accepts-real-keys: true, state: state/target';
   const chainOf = async (name: string, version: number): Promise<string> =>
     change(fixture, name, (key) => key ?? null)?.chains?.[version] ?? '';
   await playChains({ fixture, files, mount: { asTarget: settings, asSource: settings }, isSimulated: true, chainOf });

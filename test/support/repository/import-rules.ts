@@ -253,7 +253,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     may: ['keys', 'encoding', 'errors'],
     reason: 'applications write the same formats with every device, so none is needed to read them',
   },
-  keys: { may: ['encoding', 'errors'], reason: 'the words for keys are below everything that handles keys' },
+  keys: { may: ['encoding', 'errors', 'lists'], reason: 'the words for keys are below everything that handles keys' },
   schema: { may: ['keys', 'errors'], reason: 'shapes describe values and are below everything else' },
   storage: {
     may: ['keys', 'schema', 'encoding', 'errors'],

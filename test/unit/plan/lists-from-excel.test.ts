@@ -65,10 +65,18 @@ describe('a title', () => {
     ['NewKeyLabel', 'new-label'],
     ['Target name', 'new-label'],
     ['new.id', 'new-id'],
+    ['hmac-hashes', 'hmac-hash'],
+    ['KMS Key ARN', 'kms-key'],
+  ])('%s is refused, unless the list has the column %s too', async (title, meant) => {
+    const message = `the column ${title} resembles ${meant}`;
+    await expect(keyList(`label,${title}\na,b\n`)).rejects.toMatchObject({ diagnostics: [{ message }] });
+    expect((await keyList(`label,${title},${meant}\na,b,\n`)).notes).toHaveLength(1);
+  });
+
+  test.each([
     ['Waves', 'wave'],
     ['Clas', 'class'],
     ['elswhere', 'elsewhere'],
-    ['hmac-hashes', 'hmac-hash'],
   ])('%s gets a warning', async (title, meant) => {
     expect((await keyList(`label,${title}\na,b\n`)).notes).toEqual([
       `list.csv: keyferry ignores the column ${title}, which resembles ${meant}`,

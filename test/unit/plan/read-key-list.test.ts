@@ -32,12 +32,6 @@ test.each([
   });
 });
 
-test('a column that only resembles kms-key gets a note', async () => {
-  const { rows, notes } = await read(`label,kms-key-id\norders,${ID}`);
-  expect(rows.map(preparedCellIn)).toEqual([undefined]);
-  expect(notes).toEqual([expect.stringContaining('ignores the column kms-key-id')]);
-});
-
 test('the titles of new names need no space', async () => {
   expect((await read('Label,NewLabel,NewId\norders,sales,0a')).rows).toMatchObject([
     { newName: { label: 'sales', id: '0a' } },

@@ -21,7 +21,6 @@ import { KEY_GENERATION, ulongAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKM } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { pkcs11Creation } from '../objects/creation.ts';
-import { sameLabelNotes } from '../objects/locate.ts';
 import { differences, makeWith, type Template, templateOf } from '../objects/template.ts';
 import { TRANSIT_KEK } from '../objects/wrapping-attributes.ts';
 import { ASK_ADMINISTRATOR, doubtedTypes, generationFindings } from '../probes/generation-trial.ts';
@@ -165,14 +164,10 @@ export const generateKey = pkcs11Creation({
     ...CREATES_KEY,
   },
   async previewAll(token, calls) {
-    const notes = await token.guard('reading', 'look for keys with this label', () =>
-      sameLabelNotes(token, calls, ['secret']),
-    );
     return await Promise.all(
-      calls.map(async (args, index) => {
+      calls.map(async (args) => {
         const known = planArguments(input, args);
-        const blocks = known === null ? [] : await blocksFor(token, known);
-        return blocks.length > 0 ? blocks : (notes[index] ?? []);
+        return known === null ? [] : await blocksFor(token, known);
       }),
     );
   },

@@ -29,7 +29,6 @@ import type { Attribute, Cryptoki } from '../module/cryptoki.ts';
 import { pkcs11Creation } from '../objects/creation.ts';
 import { numbersOfCurve } from '../objects/key-algorithms.ts';
 import { marksLocalKeys, originOf } from '../objects/local-keys.ts';
-import { sameLabelNotes } from '../objects/locate.ts';
 import { spkiAt } from '../objects/public-half.ts';
 import { differences, makeWith, templateOf } from '../objects/template.ts';
 import { UNWRAPPING_PRIVATE, WRAPPING_PUBLIC } from '../objects/wrapping-attributes.ts';
@@ -258,7 +257,6 @@ export function keyPairAction<Input extends ObjectShape>(action: PairAction<Inpu
           const known = planArguments(input, args);
           return known === null ? null : action.request(known);
         });
-        const notes = await sameLabelNotes(token, requests, ['public', 'private']);
         const generators = await Promise.all(
           requests.map((request) => (request === null ? 0 : generatorFor(token, request))),
         );
@@ -267,7 +265,7 @@ export function keyPairAction<Input extends ObjectShape>(action: PairAction<Inpu
         return generators.map((generator, index) => {
           if (typeof generator !== 'number') return [block(generator.reason)];
           const isAffected = isUnmarked && requests[index]?.purpose === 'wrapping';
-          return [...(notes[index] ?? []), ...(isAffected ? [note(`${token.name} ${UNMARKED}`)] : [])];
+          return isAffected ? [note(`${token.name} ${UNMARKED}`)] : [];
         });
       });
     },

@@ -25,7 +25,7 @@ import type { Handle } from '../module/cryptoki.ts';
 import { nameFor, pkcs11Creation, type Target } from '../objects/creation.ts';
 import { duplicatesOn } from '../objects/duplicates.ts';
 import { mechanismOfAlgorithm, whyUnmovable } from '../objects/key-algorithms.ts';
-import { locate, sameLabelNotes } from '../objects/locate.ts';
+import { locate } from '../objects/locate.ts';
 import type { ObjectName } from '../objects/object-index.ts';
 import { differencesAfterSetting, templateOf } from '../objects/template.ts';
 import { mechanismOn } from '../operations/fallbacks.ts';
@@ -185,7 +185,6 @@ export const unwrapKey = pkcs11Creation({
       open.forEach(({ index }, position) => {
         all[index] = duplicates[position] ?? [];
       });
-      const notes = await sameLabelNotes(token, calls, ['secret', 'private']);
       const losses = await inParallel(calls, token.parallel, async ({ like, ...more }) =>
         like === undefined
           ? []
@@ -208,13 +207,7 @@ export const unwrapKey = pkcs11Creation({
       return all.map((findings, index) =>
         findings.some(({ level }) => level !== 'note')
           ? findings
-          : [
-              ...findings,
-              ...(lengths[index] ?? []),
-              ...(losses[index] ?? []),
-              ...(uses[index] ?? []),
-              ...(findings.length === 0 ? (notes[index] ?? []) : []),
-            ],
+          : [...findings, ...(lengths[index] ?? []), ...(losses[index] ?? []), ...(uses[index] ?? [])],
       );
     });
   },

@@ -5,11 +5,10 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Finding } from '../../../device/adapter.ts';
 import { saltOf } from '../../../device/kit/acting-device.ts';
 import type { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
-import { inWords, type KeyClass, type KeyRef, type Locator, labelHex } from '../../../primitives/keys/key-record.ts';
+import { inWords, type KeyRef, type Locator } from '../../../primitives/keys/key-record.ts';
 import { bytesOf } from '../module/attribute-codec.ts';
 import { isGone, isUnable } from '../module/ckr-errors.ts';
 import { CKA } from '../module/constants.ts';
@@ -17,7 +16,7 @@ import type { Handle } from '../module/cryptoki.ts';
 import { fingerprintKey, withAnyHash } from '../operations/fingerprints.ts';
 import type { Token } from '../token.ts';
 import type { KeyFacts } from './key-facts.ts';
-import { labelUses, nameOf, type ObjectName } from './object-index.ts';
+import { nameOf, type ObjectName } from './object-index.ts';
 
 /**
  * Rejects with `key-not-found` or `key-ambiguous`. For `change`, the object is read again and must be the only one that
@@ -208,34 +207,6 @@ export async function findInIndex(token: Token, object: ObjectName): Promise<Han
   const handles = token.index.handles(nameOf(object));
   const isSame = await Promise.all(handles.map((handle) => isStill(token, handle, object)));
   return handles.filter((_, index) => isSame[index]);
-}
-
-/**
- * Tells a plan which labels of new keys already exist on the token. This is allowed, but applications that search by
- * label then find two keys. The usual reason is that a run is repeated, or that an earlier run has left keys behind.
- * Returns one list per call, which is empty if the label is not known yet.
- */
-export async function sameLabelNotes(
-  token: Token,
-  calls: readonly ({ readonly label?: string } | null)[],
-  classes: readonly KeyClass[],
-): Promise<Finding[][]> {
-  const newLabels = calls.map((call) => (call?.label ? labelHex(call.label) : null));
-  if (newLabels.some((label) => label !== null)) await token.ensureIndexed();
-  return newLabels.map((label) => {
-    const all = label === null ? [] : (token.index.derived(labelUses).get(label) ?? []);
-    const uses = all.filter(({ first }) => classes.includes(first.class));
-    const first = uses[0]?.first;
-    if (first === undefined) return [];
-    const count = uses.reduce((sum, use) => sum + use.count, 0);
-    const others = count > 1 ? ` and ${count - 1} more with this label` : '';
-    return [
-      {
-        level: 'note',
-        reason: `${token.name} already has the ${inWords(first)}${others}; the new key will have the same label`,
-      },
-    ];
-  });
 }
 
 /**

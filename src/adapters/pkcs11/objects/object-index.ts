@@ -5,7 +5,6 @@
  */
 
 import type { KeyClass, KeyType } from '../../../primitives/keys/key-record.ts';
-import { addTo } from '../../../primitives/lists-by-key.ts';
 import type { Handle } from '../module/cryptoki.ts';
 
 export interface ObjectName {
@@ -227,20 +226,6 @@ function withdraw(names: Map<string, Handle | Handle[]>, name: string, handle: H
   return true;
 }
 
-/** The objects of one class that have the same label. */
-interface LabelUse {
-  readonly first: ObjectName;
-  count: number;
-}
-
-/** For `derived`: maps each label (hex) to the objects that have it. */
-export function labelUses(index: ObjectIndex): ReadonlyMap<string, readonly Readonly<LabelUse>[]> {
-  const uses = new Map<string, LabelUse[]>();
-  for (const [name] of index.entries()) {
-    const object = parseName(name);
-    const use = uses.get(object.label)?.find(({ first }) => first.class === object.class);
-    if (use === undefined) addTo(uses, object.label, { first: object, count: 1 });
-    else use.count += 1;
-  }
-  return uses;
-}
+/** For `derived`: the labels of all objects, in hex. */
+export const labelsIn = (index: ObjectIndex): ReadonlySet<string> =>
+  new Set(Array.from(index.entries(), ([name]) => parseName(name).label));

@@ -159,8 +159,7 @@ async function collisions(token: Token, args: Args, key: ClearKey, salt: Uint8Ar
   const { id: wantedId } = targetOf(args);
   if (!wantedId) return [];
   const owners = await token.find('secret', [{ type: CKA.ID, value: bytesOf(wantedId) }]);
-  const reason = `id ${wantedId} on ${token.name} belongs to another key`;
-  return owners.length > 0 ? [token.uniqueIds ? block(reason) : note(reason)] : [];
+  return owners.length > 0 ? [block(`id ${wantedId} on ${token.name} belongs to another key; choose another id`)] : [];
 }
 
 const creation = pkcs11Creation({
@@ -173,7 +172,7 @@ const creation = pkcs11Creation({
     for (const args of calls) {
       const { length } = filesById.get(args.id?.toLowerCase() ?? '') ?? [];
       const shared = `${length} files would get the id ${args.id}; import one file at a time, or give no id`;
-      const ofId = length > 1 ? [token.uniqueIds ? block(shared) : note(shared)] : [];
+      const ofId = length > 1 ? [block(shared)] : [];
       findings.push([...ofId, ...(await blocksOnError(() => lookAt(token, args, salt)))]);
     }
     return findings;

@@ -19,7 +19,7 @@ import {
   secretKeyTemplate,
 } from '../../actions/generate-key.ts';
 import { pkcs11Creation } from '../../objects/creation.ts';
-import { labelUses, nameOf, type ObjectName } from '../../objects/object-index.ts';
+import { labelsIn, nameOf, type ObjectName } from '../../objects/object-index.ts';
 import { differences } from '../../objects/template.ts';
 import type { Token } from '../../token.ts';
 
@@ -57,7 +57,7 @@ function findingFor(token: Token, args: Args): Finding {
       outputs: { key: token.ref(name) },
     };
   // Applications that find their key by its label must never get the new one by mistake.
-  return token.index.derived(labelUses).has(name.label)
+  return token.index.derived(labelsIn).has(name.label)
     ? block(`${token.name} has another key with the label "${args.label}"; choose another label`)
     : note(`gets new material, which ${token.name} keeps as "${args.label}"`);
 }
