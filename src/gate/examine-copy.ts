@@ -14,7 +14,7 @@ import { kmsUsageOf } from '../primitives/keys/kms-usage.ts';
 import type { GateContext } from './context.ts';
 import { valueIn } from './copy/description.ts';
 import { nameOn } from './copy/on-device.ts';
-import { StateOnDevice } from './copy/state-on-device.ts';
+import { restrictionsOn, StateOnDevice } from './copy/state-on-device.ts';
 import type { DeviceIndex } from './device-index.ts';
 import { publicLabelsOn } from './label-lists.ts';
 import { isRsaCipher } from './needs/unlisted-data.ts';
@@ -36,7 +36,7 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
     adapter: holder.description.adapter,
     isSimulated: holder.description.trust === 'simulated',
     uses: usesIn(record.attributes),
-    restrictions: record.restrictions ?? {},
+    restrictions: restrictionsOn(conventions, record),
     unusableState: record.unusableState,
     isExportable: record.exportable,
     users: (await users?.list()) ?? [],

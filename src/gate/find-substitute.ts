@@ -22,7 +22,7 @@ import { whyStale } from '../device/receipts.ts';
 import { sameFingerprint } from '../primitives/keys/fingerprint.ts';
 import { neededUses } from '../primitives/keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../primitives/keys/key-record.ts';
-import { UNSPENT_USES } from '../primitives/keys/restrictions.ts';
+import { isAbility, ofSuccessor, UNSPENT_USES, withoutRestrictions } from '../primitives/keys/restrictions.ts';
 import type { Arrival } from '../records/ledger/facts.ts';
 import { FINDINGS, type Finding } from '../records/ledger/findings.ts';
 import type { CopyState } from './copy/description.ts';
@@ -378,15 +378,22 @@ async function successorOn(index: DeviceIndex, search: SubstituteSearch, known: 
     return noSubstitute('lost-successor', `its successor on ${name} ${weakness?.reason ?? 'has no use left'}`);
   const users = await usersWithout(search, described);
   const uses = usesToInherit(old.record, old.uses, holder);
-  const expected = { uses, lostUsers: users, restrictions: search.ignoresUsers ? {} : old.record.restrictions };
+  const expected = {
+    uses,
+    lostUsers: users,
+    restrictions: search.ignoresUsers ? {} : ofSuccessor(old.record.restrictions),
+  };
   const allowed = [...known.by.differs, ...(search.allowedLosses ?? [])];
   // Lost uses are reported alone, because a key that lacks both would count as lost, and it is still the successor.
-  const lack = weaknessOf(successor, { uses, lostUsers: users }, allowed) ?? weaknessOf(successor, expected, allowed);
+  const abilities = withoutRestrictions(expected.restrictions, (each) => !isAbility(each));
+  const state = await stateOf(described);
+  const lack =
+    weaknessOf(state, { ...expected, restrictions: abilities }, allowed) ?? weaknessOf(state, expected, allowed);
   const read = { on: index, locator: known.locator, record: successor, key };
   const found = { kind: 'successor', basis: 'recorded-successor', ...read } as const;
   const unshared = lacksUser(users, allowed) ? key.locator : undefined;
   if (lack !== null) return { ...found, ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
-  const losses = byOrigin(waivedLosses(successor, expected, allowed), known.by.differs, search.allowedLosses ?? []);
+  const losses = byOrigin(waivedLosses(state, expected, allowed), known.by.differs, search.allowedLosses ?? []);
   return { ...found, finding: 'replaced', reason: `its successor is on ${name}`, ...losses };
 }
 

@@ -20,6 +20,7 @@ import type { ExaminedCopy } from '../device/receipts.ts';
 import { failureOfKey } from '../primitives/errors/key-failure.ts';
 import { formsOfName } from '../primitives/keys/key-name.ts';
 import { type KeyRecord, type KeyRef, type Locator, USAGE_ATTRIBUTES } from '../primitives/keys/key-record.ts';
+import { isAbility, RESTRICTION_NAMES } from '../primitives/keys/restrictions.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
 import { type Answer, open } from './answers.ts';
 import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.ts';
@@ -97,7 +98,7 @@ export class Gate {
       renamed: renamedVersions(context, record, own),
       listedName: () => chosenName(this.ledger, record),
       // The key has arrived, whatever uses its copy lacks.
-      allowedLosses: USAGE_ATTRIBUTES,
+      allowedLosses: [...USAGE_ATTRIBUTES, ...RESTRICTION_NAMES.filter(isAbility)],
       ignoresUsers: true,
     };
   }

@@ -8,7 +8,7 @@ import { conventionsOf } from '../device/conventions.ts';
 import { usersIn } from '../primitives/keys/allowed-losses.ts';
 import { lostUses, neededUses } from '../primitives/keys/idle-uses.ts';
 import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../primitives/keys/key-record.ts';
-import { HIDDEN, namesOf } from '../primitives/keys/restrictions.ts';
+import { HIDDEN, isAbility, lackedBy, ruleOf } from '../primitives/keys/restrictions.ts';
 import { type CopyState, valueIn } from './copy/description.ts';
 
 export type KeyState = Pick<KeyRecord, 'attributes' | 'restrictions' | 'unusableState'>;
@@ -38,7 +38,7 @@ export interface Weakness {
   readonly finding: 'lost-use' | 'lost-restriction';
   /** The end of a sentence about the copy. */
   readonly reason: string;
-  /** Set if the copy lacks nothing but these uses. */
+  /** Set if the copy lacks nothing but these uses and abilities. */
   readonly lost?: readonly string[] | undefined;
 }
 
@@ -48,9 +48,11 @@ export const UNREAD_USERS = 'quorum';
 /** Returns the end of a sentence about a copy that lacks these uses. */
 export function lacking(lost: readonly string[]): string {
   const users = usersIn(lost).map((user) => `the user ${user}`);
-  const uses = lost.filter((name) => usersIn([name]).length === 0 && name !== UNREAD_USERS);
+  const uses = lost.filter((name) => usersIn([name]).length === 0 && name !== UNREAD_USERS && !isAbility(name));
+  const abilities = lost.flatMap((name) => ruleOf(name).ability ?? []);
   const parts = [
     uses.length > 0 && `cannot ${uses.join(', ')}`,
+    abilities.length > 0 && `lacks ${abilities.join(' and ')}`,
     users.length > 0 && `is not shared with ${users.join(' and ')}`,
     lost.includes(UNREAD_USERS) && 'may lack the quorum and the users of its old key, which only cloudhsm-cli shows',
   ];
@@ -71,16 +73,13 @@ export const lossesOf = (key: KeyState, expected: Expected): readonly string[] =
   ...lackedRestrictions(key, expected),
 ];
 
-function lackedUses(copy: KeyState, { uses, lostUsers = [] }: Expected): readonly string[] {
-  return [...lostUses(uses, copy.attributes), ...lostUsers];
+function lackedUses(copy: KeyState, { uses, lostUsers = [], restrictions = {} }: Expected): readonly string[] {
+  const abilities = lackedBy(copy.restrictions ?? {}, restrictions).filter(isAbility);
+  return [...lostUses(uses, copy.attributes), ...abilities, ...lostUsers];
 }
 
-/** Two values that cannot be read are not known to be equal. */
-function lackedRestrictions(copy: KeyState, { restrictions = {} }: Expected): ReturnType<typeof namesOf> {
-  return namesOf(restrictions).filter(
-    (each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] !== restrictions[each],
-  );
-}
+const lackedRestrictions = (copy: KeyState, { restrictions = {} }: Expected): ReturnType<typeof lackedBy> =>
+  lackedBy(copy.restrictions ?? {}, restrictions).filter((name) => !isAbility(name));
 
 /** Returns the names in `allowed` that the copy really lacks. */
 export function waivedLosses(copy: KeyState, expected: Expected, allowed: readonly string[]): readonly string[] {

@@ -80,6 +80,8 @@ const MAX_READ_MS = 30_000;
 
 export class KmsConnection {
   readonly keepsSourceNames = true;
+  /** AWS KMS decrypts only OAEP with an RSA key. */
+  readonly keptRestrictions = ['oaep-only'] as const;
   readonly name: string;
   readonly serial: string;
   readonly account: string | null;

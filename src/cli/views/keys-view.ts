@@ -4,6 +4,7 @@ import { keyJson } from '../../operations/report/key-json.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { type KeyRecord, keyKind } from '../../primitives/keys/key-record.ts';
 import { countsAsKey, uncountedText } from '../../primitives/keys/key-total.ts';
+import { isAbility } from '../../primitives/keys/restrictions.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import type { Cell } from '../terminal/table.ts';
@@ -45,6 +46,7 @@ async function showText(screen: Screen, keys: readonly KeyRecord[]): Promise<voi
 
 const restrictionText = ({ restrictions = {} }: KeyRecord): string =>
   Object.entries(restrictions)
+    .filter(([name]) => !isAbility(name))
     .map(([name, value]) => (name.endsWith('-template') ? name : `${name}: ${value}`))
     .join('; ');
 

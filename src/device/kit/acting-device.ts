@@ -20,11 +20,10 @@ import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconci
 import { inParallel } from '../in-parallel.ts';
 import { type Action, type ActionTable, type Arguments, blocksOnError, type Source } from './action.ts';
 import { checkedArguments, type Purpose } from './check-arguments.ts';
-import { differencesWithout, lossesWithout } from './lost-restrictions.ts';
+import { differencesWithout, type KeepingDevice, lossesWithout, lostAbilities } from './lost-restrictions.ts';
 
 /** The part of a connection that ActingDevice needs. */
-export interface ActingConnection {
-  readonly name?: string;
+export interface ActingConnection extends KeepingDevice {
   /** Creates an error that names the device. */
   fail(code: ErrorCode, message: string): KeyferryError;
   /** How many calls may be previewed at the same time. Absent: one. */
@@ -34,10 +33,6 @@ export interface ActingConnection {
    * parallel call can replace it at any time, so it serves only for a key that has no `salt` of its own.
    */
   salt?: Uint8Array | null;
-  /**
-   * True if the actions give the restrictions of a source key to its copy. Absent: the device knows no restrictions.
-   */
-  readonly keepsRestrictions?: boolean;
   /**
    * True if the device recognises its copies by the names of their sources. A new name then goes only into an alias.
    */
@@ -88,8 +83,8 @@ export class ActingDevice<Connection extends ActingConnection>
     for (const [position, { index, args }] of checked.entries()) {
       const own = results[position] ?? [];
       // A key that the device has already gets no new copy.
-      const isThere = connection.keepsRestrictions === true || own.some(({ level }) => level === 'duplicate');
-      findings[index] = isThere ? own : [...lossesWithout(action.spec, args, connection.name ?? 'the device'), ...own];
+      const isThere = own.some(({ level }) => level === 'duplicate');
+      findings[index] = isThere ? own : [...lossesWithout(action.spec, args, connection), ...own];
     }
     return findings;
   }
@@ -99,8 +94,10 @@ export class ActingDevice<Connection extends ActingConnection>
     const connection = this.#connection;
     return await inParallel(calls, connection.parallel ?? 1, async (given) => {
       const args = this.#checked(action, given, 'preview');
-      if (action.differences !== undefined) return await action.differences(connection, args);
-      return connection.keepsRestrictions === true ? [] : differencesWithout(action.spec, args, connection.name);
+      const own =
+        (await action.differences?.(connection, args)) ??
+        (connection.keepsRestrictions === true ? [] : differencesWithout(action.spec, args, connection.name));
+      return [...own, ...lostAbilities(action.spec, args, connection)];
     });
   }
 

@@ -1,17 +1,22 @@
 /**
  * Restrictions of a source key that its copy would not have. They block the key in the plan, until an operator names
- * them in `allow-lost`. Devices of a kind that knows no restrictions, such as a cloud service, lose all of them.
- * PKCS#11 devices find out which ones they keep.
+ * them in `allow-lost`. A lost ability is only announced, and the gate asks for the consent. A device loses all that it
+ * does not declare as kept.
  */
 import { HMAC_TYPE, LOSSES_PATTERN, lossesIn } from '../../primitives/keys/allowed-losses.ts';
-import { type Difference, foreignDifferences } from '../../primitives/keys/differences.ts';
+import { type Difference, foreignDifferences, keyDifference } from '../../primitives/keys/differences.ts';
 import { isKeyRef } from '../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
+  isAbility,
+  isBlocking,
   namesOf,
+  ofSuccessor,
   RESTRICTION_NAMES,
   type RestrictionName,
   type Restrictions,
+  ruleOf,
+  withoutRestrictions,
 } from '../../primitives/keys/restrictions.ts';
 import { optional } from '../../primitives/schema/shape.ts';
 import { type ActionSpec, arrivalOf } from '../action-spec.ts';
@@ -22,7 +27,7 @@ import { type Arguments, block, note } from './action.ts';
 export const allowLost = optional({
   kind: 'string',
   pattern: LOSSES_PATTERN,
-  description: `Restrictions that the new key may lack, with commas between them: ${[...RESTRICTION_NAMES, HMAC_TYPE].join(', ')}. The names of uses are accepted, and count only for the gate`,
+  description: `Restrictions and abilities that the new key may lack, with commas between them: ${[...RESTRICTION_NAMES, HMAC_TYPE].join(', ')}. The names of uses are accepted, and count only for the gate`,
 });
 
 export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesIn(text));
@@ -45,13 +50,29 @@ export const blockLosses = (reason: string, names: readonly string[]): Finding =
 const spentUses = (lost: Restrictions): string =>
   `its usage limit is ${lost['usage-limit']}, and once that loss is accepted, each command spends up to 10 of its uses (40 of a key that signs), and more for listed files`;
 
-/** `lost`: the restrictions of the source key that the device cannot give to the new key. */
-export function lossFindings(lost: Restrictions, device: string, allowed: string | undefined): readonly Finding[] {
+/**
+ * `lost`: the restrictions of the source key that the device cannot give to the new key. `wayToKeep` follows the
+ * sentence about a readable value.
+ */
+export function lossFindings(
+  lost: Restrictions,
+  device: string,
+  allowed: string | undefined,
+  wayToKeep = '',
+): readonly Finding[] {
   const allowedNames = allowedLosses(allowed);
-  const blocking = namesOf(lost).filter((name) => !allowedNames.has(name));
-  const accepted = namesOf(lost).filter((name) => allowedNames.has(name));
-  const listed = (names: readonly RestrictionName[], isHidden: boolean): string =>
-    names.filter((name) => (lost[name] === HIDDEN) === isHidden).join(', ');
+  const names = namesOf(lost).filter(isBlocking);
+  const blocking = names.filter((name) => !allowedNames.has(name));
+  const accepted = names.filter((name) => allowedNames.has(name));
+  const inWords = (name: RestrictionName): string => {
+    const { meaning } = ruleOf(name);
+    return meaning === undefined ? name : `${name} (${lost[name]}: ${meaning})`;
+  };
+  const listed = (all: readonly RestrictionName[], isHidden: boolean): string =>
+    all
+      .filter((name) => !isAbility(name) && (lost[name] === HIDDEN) === isHidden)
+      .map(inWords)
+      .join(', ');
   const [refused, unknown] = [listed(blocking, false), listed(blocking, true)];
   const [dropped, unread] = [listed(accepted, false), listed(accepted, true)];
   // All other restrictions are attributes of PKCS#11.
@@ -63,6 +84,8 @@ export function lossFindings(lost: Restrictions, device: string, allowed: string
     blocking.includes('quorum') &&
       lost.quorum === HIDDEN &&
       'if cloudhsm-cli was busy, repeat the command, and if it has refused the login, check the password and add --retry-pin',
+    blocking.includes('readable') &&
+      `applications can read its value, but nobody could read that of its copy${wayToKeep}`,
     blocking.includes('usage-limit') && spentUses(lost),
     `to move it without, set ${allowing(blocking, allowed)}`,
   ];
@@ -74,12 +97,46 @@ export function lossFindings(lost: Restrictions, device: string, allowed: string
   ];
 }
 
-/** The findings for a device that knows no restrictions. Empty if the call brings no key to the device. */
-export function lossesWithout(spec: ActionSpec, args: Arguments, device: string): readonly Finding[] {
-  const like = args[arrivalOf(spec)?.like ?? ''];
-  const restrictions: Restrictions = (isKeyRef(like) && like.record?.restrictions) || {};
+export interface KeepingDevice {
+  readonly name?: string;
+  /** True if the actions give the restrictions of a source key to its copy, or block the key by themselves. */
+  readonly keepsRestrictions?: boolean;
+  /** The restrictions and abilities that new keys have on this device, or whose loss its actions name themselves. */
+  readonly keptRestrictions?: readonly RestrictionName[];
+}
+
+/** Returns the properties of the key in `like` that the device does not declare as kept. */
+function unkept(spec: ActionSpec, args: Arguments, { keptRestrictions = [] }: KeepingDevice): Restrictions {
+  const like = args[arrivalOf(spec)?.like ?? 'like'];
+  const all: Restrictions = (isKeyRef(like) && like.record?.restrictions) || {};
+  return withoutRestrictions(
+    spec.establishes === 'successor' ? ofSuccessor(all) : all,
+    (name) => keptRestrictions.includes(name) || ruleOf(name).isLocal === true,
+  );
+}
+
+/** Blocks a key that would lose a restriction. Empty if the call brings no key to the device. */
+export function lossesWithout(spec: ActionSpec, args: Arguments, device: KeepingDevice): readonly Finding[] {
+  if (device.keepsRestrictions === true || arrivalOf(spec) === null) return [];
   const allowed = args['allow-lost'];
-  return lossFindings(restrictions, device, typeof allowed === 'string' ? allowed : undefined);
+  const name = device.name ?? 'the device';
+  return lossFindings(unkept(spec, args, device), name, typeof allowed === 'string' ? allowed : undefined);
+}
+
+/** Announces that a new key will lack an ability. The plan then offers the word for `allow_lost`. */
+export const abilityDifference = (name: RestrictionName, reason: string): Difference =>
+  keyDifference(name, 'set', reason);
+
+const ARRIVALS: readonly unknown[] = ['copy', 'service-copy', 'package', 'successor'];
+
+/** Announces the abilities that a new key will lack. Empty if the call brings no key to the device. */
+export function lostAbilities(spec: ActionSpec, args: Arguments, device: KeepingDevice): readonly Difference[] {
+  const lost = ARRIVALS.includes(spec.establishes) ? unkept(spec, args, device) : {};
+  return namesOf(lost).flatMap((name) => {
+    if (isBlocking(name)) return [];
+    const which = ruleOf(name).isList ? ` (${lost[name]})` : '';
+    return abilityDifference(name, `The old key is needed until allow_lost names ${name}${which}`);
+  });
 }
 
 /** The other attributes that the copy lacks on such a device. Empty if the call brings no copy there. */

@@ -1,11 +1,29 @@
 /** Answers for the uses, restrictions and users of a key that was just read from an open device. */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { conventionsOf, type DeviceConventions } from '../../device/conventions.ts';
-import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
-import type { Restrictions } from '../../primitives/keys/restrictions.ts';
+import { isReadable, type KeyRecord, type KeyRef } from '../../primitives/keys/key-record.ts';
+import { HIDDEN, type Restrictions } from '../../primitives/keys/restrictions.ts';
 import { CANNOT_HAVE, type CopyState, type Fact, known, type SureFact, type Users, type Uses } from './description.ts';
 
 export const WITH_SHARING = { kcv: false, sharing: true };
+
+/** CKM_RSA_PKCS and CKM_RSA_X_509, as records write them. With either, a key decrypts PKCS#1 v1.5. */
+const PKCS1_MECHANISMS: readonly string[] = ['0x1', '0x3'];
+
+/** Adds the properties that a new key has by other means than the old key may have them. */
+export function restrictionsOn({ rsaPaddings }: DeviceConventions, record: KeyRecord): Restrictions {
+  const { type, attributes, restrictions = {} } = record;
+  const mechanisms = restrictions['allowed-mechanisms'];
+  const refusesPkcs1 =
+    (attributes.decrypt === false && attributes.unwrap !== true) ||
+    rsaPaddings?.includes('rsa-pkcs1') === false ||
+    (mechanisms !== HIDDEN && mechanisms?.split(', ').every((each) => !PKCS1_MECHANISMS.includes(each)));
+  return {
+    ...restrictions,
+    ...(type === 'rsa' && refusesPkcs1 && { 'oaep-only': 'true' }),
+    ...(isReadable(attributes) && { readable: 'true' }),
+  };
+}
 
 export class StateOnDevice implements CopyState {
   readonly holder: BoundDevice;
@@ -25,7 +43,7 @@ export class StateOnDevice implements CopyState {
   }
 
   async restrictions(): Promise<SureFact<Restrictions>> {
-    return known(this.record.restrictions ?? {});
+    return known(restrictionsOn(this.conventions, this.record));
   }
 
   async users(): Promise<Fact<Users>> {

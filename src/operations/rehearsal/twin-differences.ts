@@ -6,7 +6,7 @@
 import type { DeviceDescription } from '../../device/adapter.ts';
 import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord, kebabName, locatorName, readable } from '../../primitives/keys/key-record.ts';
-import { namesOf } from '../../primitives/keys/restrictions.ts';
+import { isAbility, namesOf } from '../../primitives/keys/restrictions.ts';
 import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
 
 interface DeviceWithKeys {
@@ -64,7 +64,7 @@ function differentPoints(key: KeyRecord, twin: KeyRecord): readonly string[] {
   ).map(kebabName);
   const [restrictions = {}, twinRestrictions = {}] = [key.restrictions, twin.restrictions];
   const restricted = [...new Set([...namesOf(restrictions), ...namesOf(twinRestrictions)])].filter(
-    (name) => restrictions[name] !== twinRestrictions[name],
+    (name) => !isAbility(name) && restrictions[name] !== twinRestrictions[name],
   );
   return [...new Set([...points, ...attributes, ...restricted])];
 }

@@ -1,6 +1,7 @@
 /** Counts the attributes that will differ on the copies of a plan, and puts them into sentences. */
 
 import { type Difference, isHistory } from '../../primitives/keys/differences.ts';
+import { isAbility } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { MAX_NAMED_KEYS, usesInWords } from '../../records/plans/lost-uses.ts';
 import type { CountedDifference } from '../../records/plans/model.ts';
@@ -27,7 +28,7 @@ export class DifferenceCounter {
     for (const { object, attribute, from, reason, shared, usage } of differences) {
       if (shared !== undefined && this.#shared.has(`${shared}/${attribute}`)) continue;
       if (shared !== undefined) this.#shared.add(`${shared}/${attribute}`);
-      const one = { object, attribute, from, reason, count: 1 };
+      const one = { object, attribute, from, reason, count: 1, ...(isAbility(attribute) && { names: [keyName] }) };
       this.addCounted(usage === undefined ? one : Object.assign(one, { usage, allLost, names: [keyName] }));
     }
   }

@@ -15,6 +15,7 @@ import {
   renamed,
   usesIn,
 } from '../../primitives/keys/key-record.ts';
+import { ofSuccessor } from '../../primitives/keys/restrictions.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Draft } from '../draft.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from '../steps/gated-steps.ts';
@@ -193,7 +194,10 @@ export async function withNamesakeJudged(
 }
 
 async function weaknessOfAdopted(old: KeyRecord, holder: BoundDevice, key: KeyRef): Promise<string | null> {
-  const expected = { uses: usesToInherit(old, usesIn(old.attributes), holder), restrictions: old.restrictions };
+  const expected = {
+    uses: usesToInherit(old, usesIn(old.attributes), holder),
+    restrictions: ofSuccessor(old.restrictions),
+  };
   const lost = lossesOf(await holder.device.read(key, { kcv: false }), expected);
   if (lost.length === 0) return null;
   return `its adopted successor lacks ${lost.join(', ')}, so the old key is needed until allow_lost accepts that`;

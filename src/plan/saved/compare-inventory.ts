@@ -20,7 +20,7 @@ import {
   shownName,
 } from '../../primitives/keys/key-record.ts';
 import { isCreatedAnew } from '../../primitives/keys/recognise-key.ts';
-import { HIDDEN, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
+import { HIDDEN, isAbility, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
@@ -250,8 +250,8 @@ export function keyDifference(planned: KeyRecord, record: KeyRecord, steps: read
   for (const name of RESTRICTION_NAMES) {
     // The quorum of a key never changes, so a failure to read it again is no difference.
     if (name === 'quorum' && [planned, record].some((key) => key.restrictions?.quorum === HIDDEN)) continue;
-    // They are compared with the attributes above.
-    if (attributeFromKebab(name) === undefined)
+    // Some are compared with the attributes above. The gate reads the abilities from the device.
+    if (attributeFromKebab(name) === undefined && !isAbility(name))
       compare(name, planned.restrictions?.[name], record.restrictions?.[name]);
   }
   compare('exportable', planned.exportable, record.exportable);

@@ -9,7 +9,7 @@ import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { KeyQuestion } from '../../gate/questions.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
-import { RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
+import { isBlocking, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
 import { consentIn } from '../../records/ledger/run-facts.ts';
 import { isTemplateKnown, mayRun, namedSteps, templateReferences, templateValue } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, isKept } from './routes.ts';
@@ -38,7 +38,7 @@ export function differencesOf({ with: { attributes, 'allow-lost': allowed } }: S
   // Sorted, because the uses in their usual order have another meaning in stored plans; see plan-model/facts.ts.
   const changed = Object.keys(attributes?.kind === 'map' ? attributes.entries : (literal ?? {})).sort();
   const lost = allowed !== undefined && isTemplateKnown(allowed, scope) ? String(templateValue(allowed, scope)) : '';
-  return [...changed, ...RESTRICTION_NAMES.filter((name) => lossesIn(lost).includes(name))];
+  return [...changed, ...RESTRICTION_NAMES.filter((name) => isBlocking(name) && lossesIn(lost).includes(name))];
 }
 
 export const isArrivalFact = (fact: Fact | null): fact is FreshArrival['kind'] =>

@@ -46,6 +46,10 @@ export const usesIn = (attributes: KeyAttributes, uses: readonly Usage[] = USAGE
 /** An attribute is absent if the device does not have it for this object. */
 export type KeyAttributes = { readonly [name in AttributeName]?: boolean };
 
+/** PKCS#11 shows the value of a key only if the key is extractable too. */
+export const isReadable = ({ sensitive, extractable }: KeyAttributes): boolean =>
+  sensitive === false && extractable === true;
+
 type Kebab<Name extends string> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `-${Lowercase<First>}`}${Kebab<Rest>}`
   : '';

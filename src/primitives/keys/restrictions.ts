@@ -1,10 +1,10 @@
 /**
- * The restrictions of a key beside its uses: properties that forbid something to whoever may use the key. A
- * copy without them is weaker than its source, so no key may lose one unless an operator has allowed it.
+ * The properties of a key, beside its uses, that its copy must have too. Most of them forbid something, and some are
+ * abilities. No key may lose one unless an operator has named it in `allow_lost`.
  */
 
-/** Named as in playbooks. PKCS#11 has the same names with CKA_ before them, except for the last two. */
-export const RESTRICTION_NAMES = [
+/** PKCS#11 has the same names with CKA_ before them. */
+export const ATTRIBUTE_RESTRICTIONS = [
   'allowed-mechanisms',
   'always-authenticate',
   'wrap-template',
@@ -17,16 +17,58 @@ export const RESTRICTION_NAMES = [
   'end-date',
   // Devices set the attributes in this order. Nobody can set another one after this one.
   'modifiable',
-  // On AWS CloudHSM, several users must approve each use or change of such a key.
-  'quorum',
-  // On a Luna, such a key stops working after this number of uses.
-  'usage-limit',
 ] as const;
-export type RestrictionName = (typeof RESTRICTION_NAMES)[number];
+export type AttributeRestriction = (typeof ATTRIBUTE_RESTRICTIONS)[number];
 
-/** PKCS#11 has no attribute for a quorum, and a copy with a counter of its own would double a usage limit. */
-export const isInheritable = (name: RestrictionName): name is Exclude<RestrictionName, 'quorum' | 'usage-limit'> =>
-  name !== 'quorum' && name !== 'usage-limit';
+interface Rule {
+  /**
+   * Set for an ability, which a later copy can still get from the old key. Its loss does not block the key, and only
+   * keeps the old key. The text follows "lacks". Absent: a copy without the property would be weaker from the start.
+   */
+  readonly ability?: string;
+  /** Says what a restriction forbids, if its name does not. */
+  readonly meaning?: string;
+  /** True for an ability about which the plan asks first, because nobody can add it to a copy that exists. */
+  readonly isAsked?: true;
+  /** True if the value is a list with `, ` between its items, and the copy may have more of them. */
+  readonly isList?: true;
+  /** True if the property means nothing on a device whose keys do not have it. */
+  readonly isLocal?: true;
+  /** True if the property belongs to the material, so that no successor needs it. */
+  readonly isOfMaterial?: true;
+}
+
+const RULES = {
+  quorum: {},
+  // A copy with a counter of its own would double the limit.
+  'usage-limit': {},
+  purpose: { meaning: 'the key may be used for nothing else' },
+  'oaep-only': { meaning: 'the key refuses to decrypt PKCS#1 v1.5' },
+  'min-encryption-version': { meaning: 'older versions of the key protect no new data', isOfMaterial: true },
+  readable: { ability: 'a value that applications can read', isAsked: true, isOfMaterial: true },
+  domains: { ability: 'a domain of the old key', isList: true, isLocal: true },
+  capabilities: { ability: 'a capability of the old key', isList: true },
+  hmac: { ability: 'the separate HMAC key that Vault uses for hmac/NAME', isOfMaterial: true },
+  convergent: { ability: 'convergent encryption' },
+  'auto-rotation': { ability: 'automatic rotation' },
+  'unknown-properties': { ability: 'a property that keyferry does not know', isList: true },
+} as const satisfies Readonly<Record<string, Rule>>;
+
+/** The words for `allow_lost`. */
+export type RestrictionName = AttributeRestriction | keyof typeof RULES;
+export const RESTRICTION_NAMES: readonly RestrictionName[] = [
+  ...ATTRIBUTE_RESTRICTIONS,
+  ...(Object.keys(RULES) as RestrictionName[]),
+];
+
+export const ruleOf = (name: string): Rule => (RULES as Readonly<Record<string, Rule>>)[name] ?? {};
+
+export const isAbility = (name: string): boolean => ruleOf(name).ability !== undefined;
+
+/** True if the plan blocks a key whose copy would lack the property. */
+export const isBlocking = (name: RestrictionName): boolean => !isAbility(name) || ruleOf(name).isAsked === true;
+
+export const isInheritable = (name: RestrictionName): name is AttributeRestriction => !(name in RULES);
 
 export const UNSPENT_USES =
   'keyferry uses a key with a usage limit only if allow_lost names usage-limit, or if its device has capabilities: { use-limited-keys: true }';
@@ -49,3 +91,17 @@ export const withoutRestrictions = (
   isLeftOut: (name: RestrictionName) => boolean,
 ): Restrictions =>
   Object.fromEntries(Object.entries(restrictions).filter(([name]) => !isLeftOut(name as RestrictionName)));
+
+/** Returns the properties that a successor needs. */
+export const ofSuccessor = (restrictions: Restrictions = {}): Restrictions =>
+  withoutRestrictions(restrictions, (name) => ruleOf(name).isOfMaterial === true);
+
+/** Returns the names of the properties that the copy lacks. Two values that cannot be read are not known to be equal. */
+export function lackedBy(copy: Restrictions, old: Restrictions): readonly RestrictionName[] {
+  return namesOf(old).filter((name) => {
+    const [value = HIDDEN, copied, { isList, isLocal }] = [old[name], copy[name], ruleOf(name)];
+    if (copied === undefined) return !isLocal;
+    if (value === HIDDEN) return true;
+    return isList ? value.split(', ').some((item) => !copied.split(', ').includes(item)) : copied !== value;
+  });
+}

@@ -2,6 +2,7 @@
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import type { Difference } from '../../primitives/keys/differences.ts';
 import { USAGE_ATTRIBUTES } from '../../primitives/keys/key-record.ts';
+import { isAbility, ruleOf } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { CountedDifference, PlanHead } from './model.ts';
 import { workOf } from './work.ts';
@@ -12,7 +13,7 @@ export const MAX_NAMED_KEYS = 10;
 const MAX_NAME_CHARACTERS = 48;
 
 export const isLostUse = ({ object, attribute, from }: Difference): boolean =>
-  object === 'key' && from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute);
+  object === 'key' && (isAbility(attribute) || (from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute)));
 
 /** For example `wrap or unwrap`. */
 export const usesInWords = (losses: readonly Difference[]): string =>
@@ -37,12 +38,15 @@ function namesInWords({ names = [], count }: CountedDifference): string {
 /** Returns one sentence for each group of keys that lose the same uses for the same reason. */
 export function lostUseSentences(head: Pick<PlanHead, 'each' | 'differences'>): readonly string[] {
   const losses = (head.differences ?? []).filter(isLostUse);
-  const groups = groupBy(losses, ({ count, reason, allLost }) => `${count}/${reason}/${allLost}`);
+  const groups = groupBy(losses, ({ attribute, count, reason, allLost }) =>
+    [isAbility(attribute) && attribute, count, reason, allLost].join('/'),
+  );
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (first === undefined) return [];
-    const loss = `${newKeysInWords(head, first.count)} will not be able to ${usesInWords(group)}`;
-    return `${loss}${namesInWords(first)}. ${first.reason}.`;
+    const { ability } = ruleOf(first.attribute);
+    const loss = ability === undefined ? `not be able to ${usesInWords(group)}` : `lack ${ability}`;
+    return `${newKeysInWords(head, first.count)} will ${loss}${namesInWords(first)}. ${first.reason}.`;
   });
 }
 

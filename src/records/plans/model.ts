@@ -185,7 +185,7 @@ export interface CountedDifference extends Omit<Difference, 'shared'> {
   readonly count: number;
   /** Only with `usage`: all uses that each of these keys loses, with commas between them. */
   readonly allLost?: string;
-  /** Only with `usage`: the names of the first of these keys. */
+  /** Only with `usage`, and for a lost ability: the names of the first of these keys. */
   readonly names?: readonly string[];
 }
 

@@ -35,6 +35,7 @@ import {
   type Usage,
   usesIn,
 } from '../../primitives/keys/key-record.ts';
+import { isBlocking, withoutRestrictions } from '../../primitives/keys/restrictions.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../records/journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { isOff } from '../../records/ledger/entry.ts';
@@ -449,7 +450,7 @@ async function whyWeak(
   const expected =
     planned !== null && isReplaced
       ? { uses: await essentialUses(usesForSuccessor(arrived, planned), copy) }
-      : { uses, restrictions: planned?.restrictions };
+      : { uses, restrictions: withoutRestrictions(planned?.restrictions ?? {}, (name) => !isBlocking(name)) };
   // If the key was on the target before this run, the run that created it knows which differences were meant.
   const creator =
     planned && ledger?.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);

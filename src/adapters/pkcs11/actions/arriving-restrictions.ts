@@ -10,6 +10,7 @@ import { allowedLosses, allowing, allowLost, lossFindings } from '../../../devic
 import type { KeyClass, KeyRef } from '../../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
+  isAbility,
   isInheritable,
   namesOf,
   type RestrictionName,
@@ -63,6 +64,7 @@ function arrivingRestrictions(kind: KeyKind, args: RestrictedArrival, mark?: Mar
   return withoutRestrictions(
     sourceRestrictions(args),
     (name) =>
+      isAbility(name) ||
       // An attribute that the playbook sets itself replaces that of the source key.
       args.attributes?.[name] !== undefined ||
       (name === 'destroyable' && becomesDeletable(args)) ||

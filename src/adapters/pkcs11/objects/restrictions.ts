@@ -4,9 +4,9 @@
  */
 import type { KeyClass } from '../../../primitives/keys/key-record.ts';
 import {
+  ATTRIBUTE_RESTRICTIONS,
+  type AttributeRestriction,
   HIDDEN,
-  isInheritable,
-  RESTRICTION_NAMES,
   type RestrictionName,
   type Restrictions,
 } from '../../../primitives/keys/restrictions.ts';
@@ -69,9 +69,7 @@ const mechanisms: Codec = {
   encode: (text) => new Uint8Array(Buffer.concat(text.split(', ').map((number) => ulongBytes(Number(number))))),
 };
 
-const WITH_ATTRIBUTE = RESTRICTION_NAMES.filter(isInheritable);
-
-const CODECS: Readonly<Record<(typeof WITH_ATTRIBUTE)[number], Codec>> = {
+const CODECS: Readonly<Record<AttributeRestriction, Codec>> = {
   'allowed-mechanisms': mechanisms,
   'always-authenticate': flag(CKA.ALWAYS_AUTHENTICATE, true, ['private']),
   'wrap-template': nested(CKA.WRAP_TEMPLATE, ['secret', 'public']),
@@ -87,12 +85,12 @@ const CODECS: Readonly<Record<(typeof WITH_ATTRIBUTE)[number], Codec>> = {
 
 /** The attributes (CKA_…) that hold the restrictions of a class of keys. */
 export const restrictionTypes = (keyClass: KeyClass): readonly number[] =>
-  WITH_ATTRIBUTE.filter((name) => CODECS[name].classes.includes(keyClass)).map((name) => CODECS[name].type);
+  ATTRIBUTE_RESTRICTIONS.filter((name) => CODECS[name].classes.includes(keyClass)).map((name) => CODECS[name].type);
 
 /** Returns undefined if the readings contain no restriction. */
 export function restrictionsIn(readings: readonly PartialReading[]): Restrictions | undefined {
   const restrictions: { [name in RestrictionName]?: string } = {};
-  for (const name of WITH_ATTRIBUTE) {
+  for (const name of ATTRIBUTE_RESTRICTIONS) {
     const { type, decode } = CODECS[name];
     const { value, failure } = readingOf(readings, type);
     const shown = value === null || value.length === 0 ? undefined : decode(value);
@@ -108,7 +106,7 @@ export function restrictionsIn(readings: readonly PartialReading[]): Restriction
 
 /** Returns the attributes that give these restrictions to a new key. */
 export const restrictionAttributes = (restrictions: Restrictions, keyClass: KeyClass): readonly Attribute[] =>
-  WITH_ATTRIBUTE.flatMap((name) => {
+  ATTRIBUTE_RESTRICTIONS.flatMap((name) => {
     const { type, classes, encode } = CODECS[name];
     const text = restrictions[name];
     return text === undefined || text === HIDDEN || !classes.includes(keyClass) ? [] : [{ type, value: encode(text) }];
