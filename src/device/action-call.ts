@@ -16,6 +16,8 @@ export interface ActionCall<Args = Readonly<Record<string, unknown>>> {
    * the journal.
    */
   readonly mark?: Mark;
+  /** For a step with the argument `delegated`: the `rights` of the keys that the run will move. */
+  readonly plannedRights?: readonly string[];
   /**
    * The device refuses the call after this time, in seconds since the computer started. Another machine may then do
    * this work. Set only if several machines can work on the run.

@@ -87,6 +87,7 @@ export async function changeDevice(
     expectation = forecast.expectation;
   }
   const examination = needsExamination(run, step) ? await examinationFor(run, step, args) : undefined;
+  const planned = 'delegated' in step.spec.input.fields ? { plannedRights: await plannedRights(run) } : undefined;
   const call: CallId = {
     generation: run.generation,
     scope: context.scope,
@@ -106,7 +107,7 @@ export async function changeDevice(
     ...passage,
     ...proof,
   });
-  const request = Object.assign(requestFor(run, step, context, { args, expectation }), examination);
+  const request = Object.assign(requestFor(run, step, context, { args, expectation }), examination, planned);
   const creation: Creation = { step, item: context.item, request, source, outputs: null };
   if (run.isShared && step.spec.effect === 'create') run.creations.set(context.item, creation);
   // After a timeout, the call itself goes on.
@@ -169,6 +170,15 @@ export async function withChallengedResult(
   if (source === null || !isKeyRef(key) || (await isCopyOf(source, { ...key, device: step.target }, devices)))
     return answer;
   return { state: 'ambiguous', reason: 'the key with its name is not the key that was to arrive' };
+}
+
+/** A wrap key is created before the keys that it will serve, and must pass on all their rights. */
+async function plannedRights({ journal }: ChangingRun): Promise<readonly string[]> {
+  const all = new Set<string>();
+  for await (const { item } of journal.items())
+    if (item.action === 'move' && item.source.kind === 'key' && item.source.record.rights !== undefined)
+      all.add(item.source.record.rights);
+  return [...all];
 }
 
 export function requestFor(

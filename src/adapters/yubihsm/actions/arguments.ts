@@ -39,7 +39,7 @@ export const delegated = optional({
   of: { kind: 'enum', values: [...CAPABILITY_NAMES, 'all'] },
   description:
     'Capabilities that keys under this wrap key may have. [all]: all that the authentication key may delegate. Default: those of the key in ' +
-    'like, else all uses of keys',
+    'like, else all uses of keys and the capabilities of the planned keys',
 });
 
 export const domainsOf = (hsm: YubiHsm, { domains: text = '' }: { readonly domains?: string }): number =>

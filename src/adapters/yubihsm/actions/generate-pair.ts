@@ -79,8 +79,13 @@ export const generateRsaKeyPair = newObjectAction({
     if (args.purpose !== 'wrapping') {
       return { ...common, type: OBJECT_TYPE['asymmetric-key'], capabilities: rightsOf('rsa', args).capabilities };
     }
-    const { delegated } = await delegationOf(hsm, args);
-    return { ...common, type: OBJECT_TYPE['wrap-key'], capabilities: capabilityMask(['import-wrapped']), delegated };
+    const delegation = await delegationOf(hsm, args);
+    return {
+      ...common,
+      ...delegation,
+      type: OBJECT_TYPE['wrap-key'],
+      capabilities: capabilityMask(['import-wrapped']),
+    };
   },
   create: async (hsm, { purpose }, { header, delegatedCapabilities, what }) =>
     purpose === 'wrapping'

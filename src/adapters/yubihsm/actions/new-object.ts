@@ -5,7 +5,7 @@
  */
 
 import type { ActionSpec } from '../../../device/action-spec.ts';
-import type { Outputs, Violation } from '../../../device/adapter.ts';
+import type { ActionCall, Outputs, Violation } from '../../../device/adapter.ts';
 import { type Action, blocks, done } from '../../../device/kit/action.ts';
 import { attributes, label, optionalKey } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
@@ -29,7 +29,7 @@ import {
   requestProblems,
   sessionLacks,
 } from '../objects/request-checks.ts';
-import { capabilitiesFor, KEY_CAPABILITIES, USUAL } from '../objects/rights.ts';
+import { capabilitiesFor, KEY_CAPABILITIES, rightsFromText, USUAL } from '../objects/rights.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { idText, type ObjectRef, objectIdOf } from '../wire/object-names.ts';
 import { domainsMask, type ObjectHeader, objectTypeName } from '../wire/objects.ts';
@@ -76,7 +76,27 @@ interface NewObject<Input extends ObjectShape> {
   ) => Promise<readonly Violation[]> | readonly Violation[];
 }
 
-type NewObjectRequest = ObjectRequest & { readonly id: number | undefined };
+interface NewObjectRequest extends ObjectRequest {
+  readonly id: number | undefined;
+  /** True for a wrap key if the playbook does not say what it delegates. */
+  readonly servesPlan?: boolean;
+}
+
+/**
+ * Lets a wrap key also delegate the capabilities of the planned keys, as far as the login may. A call that is
+ * reconciled does not know these keys, so the object that it has `created` stands in for them.
+ */
+function forPlannedKeys(
+  { authority }: YubiHsm,
+  request: NewObjectRequest,
+  { plannedRights, expectation }: Pick<ActionCall, 'plannedRights' | 'expectation'>,
+  created?: HsmObject,
+): NewObjectRequest {
+  if (!request.servesPlan) return request;
+  const planned = plannedRights?.reduce((all, text) => all | (rightsFromText(text)?.capabilities ?? 0n), 0n);
+  const further = planned ?? (expectation && created?.info.delegatedCapabilities) ?? 0n;
+  return { ...request, delegated: (request.delegated ?? 0n) | (further & authority.delegated) };
+}
 
 /** Reads the arguments in NEW_OBJECT. */
 export const namesOf = (
@@ -120,8 +140,9 @@ export function newObjectAction<Input extends ObjectShape>(definition: NewObject
       const { class: keyClass, type } = kindOf(object);
       return { objectTypes: [object.type], class: keyClass, type, label: object.label, id: object.id };
     },
-    async create(hsm, { args }, { id }) {
-      const object = await request(hsm, args);
+    async create(hsm, call, { id }) {
+      const { args } = call;
+      const object = forPlannedKeys(hsm, await request(hsm, args), call);
       const ref = { type: object.type, id };
       await definition.create(hsm, args, {
         header: headerOf(object, id),
@@ -130,9 +151,10 @@ export function newObjectAction<Input extends ObjectShape>(definition: NewObject
       });
       return ref;
     },
-    async compare(hsm, { args }, object) {
+    async compare(hsm, call, object) {
+      const { args } = call;
       const violations = (await definition.violations?.(hsm, args, object)) ?? [];
-      const others = differences(hsm.name, await request(hsm, args), object.info);
+      const others = differences(hsm.name, forPlannedKeys(hsm, await request(hsm, args), call, object), object.info);
       return done(await definition.outputs(hsm, object), [...violations, ...others]);
     },
   });
@@ -180,7 +202,7 @@ export async function delegationOf(
     readonly like?: KeyRef;
     readonly domains?: string;
   },
-): Promise<{ readonly delegated: bigint; readonly domains: number }> {
+): Promise<Required<Pick<NewObjectRequest, 'delegated' | 'domains' | 'servesPlan'>>> {
   const { authority } = hsm;
   const like = args.like === undefined ? null : (await locate(hsm, args.like)).info;
   const requested = args.delegated?.includes('all')
@@ -188,6 +210,7 @@ export async function delegationOf(
     : maskOf(args.delegated?.filter((name) => name !== 'all'));
   return {
     delegated: requested ?? like?.capabilities ?? KEY_CAPABILITIES & authority.delegated,
+    servesPlan: requested === undefined && like === null,
     domains: domainsMask(args.domains ?? '') ?? (like?.domains ?? authority.domains) & authority.domains,
   };
 }

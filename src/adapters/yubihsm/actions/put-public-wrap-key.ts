@@ -4,7 +4,7 @@
  * 65537.
  */
 
-import { ABSENT, withName } from '../../../device/kit/action.ts';
+import { withName } from '../../../device/kit/action.ts';
 import { artifact, permanent } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import {
@@ -85,27 +85,8 @@ export const putPublicWrapKey = newObjectAction({
 
 const underGeneralName = withName(putPublicWrapKey, 'import-public-key', 'Create a wrapping key from a public key');
 
-type Call = Parameters<typeof underGeneralName.perform>[1];
-
-/**
- * A key leaves only under a wrap key that delegates all its capabilities, also those that no other device knows. The
- * transport key of a run serves all keys of the plan, and is deleted at the end. So it delegates all it may.
- */
-function forAllKeys<Given extends Pick<Call, 'mark'> & { readonly args: Partial<Call['args']> }>(call: Given): Given {
-  const { args, mark } = call;
-  const isTransportKey = mark?.isTemporary === true && args.like === undefined && args.delegated === undefined;
-  return isTransportKey ? { ...call, args: { ...args, delegated: ['all'] } } : call;
-}
-
 export const importPublicKey = yubihsmAction({
   ...underGeneralName,
-  perform: (hsm, call) => underGeneralName.perform(hsm, forAllKeys(call)),
-  async reconcile(hsm, call, source) {
-    const found = await underGeneralName.reconcile?.(hsm, forAllKeys(call), source);
-    if (found?.state !== 'done' || found.violations.length === 0) return found ?? ABSENT;
-    // The transport key of a run from release 0.4.0 delegates only the usual uses.
-    return (await underGeneralName.reconcile?.(hsm, call, source)) ?? ABSENT;
-  },
   spec: {
     ...underGeneralName.spec,
     input: object({

@@ -28,6 +28,13 @@ const START_HINT = 'Start yubihsm-connector, check the url and the firewall, the
 const isTlsCode = (code: string): boolean =>
   /^(?:ERR_TLS|ERR_SSL|CERT_|UNABLE_TO_|SELF_SIGNED|DEPTH_ZERO|EPROTO|HOSTNAME_MISMATCH)/.test(code);
 
+/**
+ * TLS 1.3 has an alert for a missing client certificate (RFC 8446 §4.4.2.4). Servers with TLS 1.2 send one of two
+ * general alerts, which Node.js may report as EPROTO with the alert in the message.
+ */
+const refusesClient = (code: string, { message }: Error): boolean =>
+  /alert[ _](certificate[ _]required|bad[ _]certificate|handshake[ _]failure)/i.test(`${code} ${message}`);
+
 const codeOf = (error: unknown): string =>
   error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : '';
 
@@ -40,6 +47,15 @@ export function failureOfTransport(error: unknown, url: URL, circumstances: Circ
       code: 'device-unreachable',
       wasSent: false,
       hint: START_HINT,
+      cause: error,
+    });
+  }
+  if (circumstances.wasSent !== true && error instanceof Error && refusesClient(code, error)) {
+    const demand = code.endsWith('CERTIFICATE_REQUIRED') ? 'demands' : 'has refused the handshake, and may demand';
+    return new ConnectorFailure(`the connector at ${url.href} ${demand} a client certificate (${code})`, {
+      code: 'device-unreachable',
+      wasSent: false,
+      hint: 'Forward a port of 127.0.0.1 with ssh, or with a TLS proxy that has the client certificate. keyferry sends none.',
       cause: error,
     });
   }

@@ -17,9 +17,10 @@ import {
 } from '../../../primitives/keys/key-record.ts';
 import { kindOnCurve } from '../../../primitives/keys/key-types.ts';
 import { ALGORITHM, aesKeyBytes, ccmWrapKeyBytes, hmacSizes, isRsa, rsaModulusBytes } from '../wire/algorithms.ts';
-import { type CapabilityName, hasCapability } from '../wire/capabilities.ts';
+import { hasCapability } from '../wire/capabilities.ts';
 import { idHex, idText } from '../wire/object-names.ts';
 import { OBJECT_TYPE, type ObjectInfo, ORIGIN, objectTypeName } from '../wire/objects.ts';
+import { usesOf } from './properties.ts';
 import { allRightsText } from './rights.ts';
 
 /**
@@ -193,8 +194,7 @@ interface PlannedObject {
 
 export function attributesOf({ info, isHalf }: PlannedObject): KeyAttributes {
   const kind = kindOf(info, isHalf);
-  const has = (...names: readonly CapabilityName[]): boolean =>
-    names.some((name) => hasCapability(info.capabilities, name));
+  const uses = usesOf(info);
   if (kind.class === 'public') {
     const isWrapping = info.type !== OBJECT_TYPE['asymmetric-key'];
     return {
@@ -205,12 +205,12 @@ export function attributesOf({ info, isHalf }: PlannedObject): KeyAttributes {
       copyable: false,
       destroyable: true,
       encrypt: false,
-      verify: !isWrapping && has('sign-pkcs', 'sign-pss', 'sign-ecdsa', 'sign-eddsa'),
-      wrap: isHalf ? isWrapping : has('export-wrapped'),
+      verify: uses.has('sign'),
+      wrap: isHalf ? isWrapping : uses.has('wrap'),
       derive: false,
     };
   }
-  const extractable = has('exportable-under-wrap');
+  const extractable = hasCapability(info.capabilities, 'exportable-under-wrap');
   if (!isKeyObject(info.type)) {
     // The capabilities of these objects do not describe the use of a key. Those of an authentication key are the rights
     // of its sessions.
@@ -227,21 +227,13 @@ export function attributesOf({ info, isHalf }: PlannedObject): KeyAttributes {
     modifiable: false,
     copyable: false,
     destroyable: true,
-    encrypt: has('encrypt-ecb', 'encrypt-cbc', 'wrap-data'),
-    decrypt: has('decrypt-ecb', 'decrypt-cbc', 'unwrap-data', 'decrypt-pkcs', 'decrypt-oaep'),
-    sign: has(
-      'sign-pkcs',
-      'sign-pss',
-      'sign-ecdsa',
-      'sign-eddsa',
-      'sign-hmac',
-      'sign-attestation-certificate',
-      'sign-ssh-certificate',
-    ),
-    verify: has('verify-hmac'),
-    wrap: kind.class === 'secret' && has('export-wrapped'),
-    unwrap: has('import-wrapped'),
-    derive: has('derive-ecdh'),
+    encrypt: uses.has('encrypt'),
+    decrypt: uses.has('decrypt'),
+    sign: uses.has('sign'),
+    verify: uses.has('verify'),
+    wrap: uses.has('wrap'),
+    unwrap: uses.has('unwrap'),
+    derive: uses.has('derive'),
   };
 }
 

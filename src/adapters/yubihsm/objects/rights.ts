@@ -5,6 +5,7 @@
 import { type KeyAttributes, type KeyType, kebabName, USAGE_ATTRIBUTES } from '../../../primitives/keys/key-record.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
+import { capabilitiesOfUse } from './properties.ts';
 
 /** The capabilities and domains of an object. They travel as text with its wrapped key from one YubiHSM to another. */
 export interface ObjectRights {
@@ -33,18 +34,6 @@ export function rightsFromText(text: string | undefined): ObjectRights | undefin
   return delegated === undefined ? rights : { ...rights, delegated: BigInt(`0x${delegated}`) };
 }
 
-type UsageAttribute = (typeof USAGE_ATTRIBUTES)[number];
-type UsageTable = Readonly<Partial<Record<UsageAttribute, readonly CapabilityName[]>>>;
-
-/** The capabilities that each usage attribute of a playbook stands for. */
-const BY_TYPE: Readonly<Partial<Record<KeyType, UsageTable>>> = {
-  aes: { encrypt: ['encrypt-ecb', 'encrypt-cbc'], decrypt: ['decrypt-ecb', 'decrypt-cbc'] },
-  'generic-secret': { sign: ['sign-hmac'], verify: ['verify-hmac'] },
-  rsa: { sign: ['sign-pkcs', 'sign-pss'], decrypt: ['decrypt-pkcs', 'decrypt-oaep'] },
-  ec: { sign: ['sign-ecdsa'], derive: ['derive-ecdh'] },
-  other: { sign: ['sign-eddsa'] },
-};
-
 /** The usage of new keys if the playbook does not set it. */
 export const USUAL: Readonly<Partial<Record<KeyType, KeyAttributes>>> = {
   aes: { encrypt: true, decrypt: true },
@@ -60,7 +49,9 @@ export const USUAL: Readonly<Partial<Record<KeyType, KeyAttributes>>> = {
  */
 export const KEY_CAPABILITIES: bigint = capabilityMask([
   'exportable-under-wrap',
-  ...Object.values(BY_TYPE).flatMap((usages) => Object.values(usages).flat()),
+  ...(['aes', 'generic-secret', 'rsa', 'ec', 'other'] as const).flatMap((type) =>
+    USAGE_ATTRIBUTES.flatMap((use) => capabilitiesOfUse(type, use)),
+  ),
 ]);
 
 export interface Translation {
@@ -70,13 +61,12 @@ export interface Translation {
 }
 
 export function capabilitiesFor(type: KeyType, attributes: KeyAttributes): Translation {
-  const table = BY_TYPE[type] ?? {};
   const names: CapabilityName[] = attributes.extractable === true ? ['exportable-under-wrap'] : [];
   const lacking: string[] = [];
   for (const usage of USAGE_ATTRIBUTES) {
     if (attributes[usage] !== true) continue;
-    const usageCapabilities = table[usage];
-    if (usageCapabilities === undefined) lacking.push(kebabName(usage));
+    const usageCapabilities = capabilitiesOfUse(type, usage);
+    if (usageCapabilities.length === 0) lacking.push(kebabName(usage));
     else names.push(...usageCapabilities);
   }
   if (attributes.wrapWithTrusted === true) lacking.push(kebabName('wrapWithTrusted'));
