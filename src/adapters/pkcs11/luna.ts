@@ -1,8 +1,11 @@
 /** Advice for a Thales Luna, which people also reach through the adapter pkcs11. */
 
-/** Partitions and HA groups have the word in their model. Other products of the vendor share the manufacturer. */
+/**
+ * Partitions and HA groups have "Luna" in their model, and those of Luna Cloud HSM show "Cryptovisor7". Other products of
+ * the vendor share the manufacturer.
+ */
 export const isLuna = ({ adapter, model = '' }: { readonly adapter?: string; readonly model?: string }): boolean =>
-  adapter === 'luna-classic' || /luna/i.test(model);
+  adapter === 'luna-classic' || /luna|cryptovisor/i.test(model);
 
 /**
  * Sources: Luna 7 partition administration guide, "Scalable Key Storage", and Luna 6 SDK guide, "About Secure Identity

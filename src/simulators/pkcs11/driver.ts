@@ -161,6 +161,7 @@ export async function openSimulated(
         login: createLoginGuard({
           home: context.home,
           device: name,
+          adapter: driver.profile.adapter,
           retryPin: context.retryPin,
           hasDefaultLimit: true,
           isPinAsked: context.typedSettings?.includes('pin'),

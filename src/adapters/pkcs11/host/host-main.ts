@@ -39,7 +39,7 @@ const open: OpenDevice<HostSetup> = async (setup, secret) => {
     module,
     pin: () => secret('pin'),
     trust: 'probe',
-    login: createLoginGuard({ home, device: name, retryPin, isPinAsked }),
+    login: createLoginGuard({ home, device: name, adapter: setup.profile.adapter, retryPin, isPinAsked }),
     onClose: () => module.C_Finalize(),
   });
   // This comes late, because Node.js must compile its own modules anew once a flag has changed.

@@ -45,6 +45,8 @@ export interface LoginGuardOptions {
   readonly home: string;
   /** Name in the devices file, for errors. */
   readonly device: string;
+  /** The adapter in the devices file. If it is absent, only the token says which product this is. */
+  readonly adapter?: string;
   /**
    * True with `--retry-pin`: a PIN that was refused before may be tried once more. A token with only one attempt left
    * is still refused.
@@ -158,8 +160,8 @@ const UNANSWERED_TRIES = 4;
  * The security officer of a Luna can lower its limit with partition policy 20, which PKCS#11 does not show.
  * https://thalesdocs.com/gphsm/luna/7/docs/network/Content/admin_partition/partition_roles/partition_login.htm
  */
-const mayLockEarly = (token: TokenInfo, { hasDefaultLimit }: LoginGuardOptions): boolean =>
-  isLuna(token) && hasDefaultLimit !== true;
+const mayLockEarly = ({ model }: TokenInfo, { adapter, hasDefaultLimit }: LoginGuardOptions): boolean =>
+  isLuna({ adapter, model }) && hasDefaultLimit !== true;
 
 /**
  * True if a process was probably killed before the device answered. The PIN may be tried again then, unlike a PIN that
@@ -213,6 +215,15 @@ const NO_LOGIN = 'If this token has no login at all, delete "pin:" from its entr
 
 const hasPinPad = ({ flags }: Pick<TokenInfo, 'flags'>): boolean => (flags & CKF.PROTECTED_AUTHENTICATION_PATH) !== 0;
 
+/** Names the usual mistake with a PIN of this product. The text is empty, or ends with a space. */
+function productAdvice({ token: { model, manufacturer }, pin, options: { adapter } }: Attempt): string {
+  if (isLuna({ adapter, model })) return `${LUNA_ROLE_ADVICE} `;
+  const isCloudHsm = adapter === 'cloudhsm' || /cavium|marvell/i.test(manufacturer);
+  return isCloudHsm && !pin.reveal().includes(':')
+    ? 'AWS CloudHSM needs the PIN in the form user:password, and this PIN has no colon. '
+    : '';
+}
+
 async function reconcileFailure(
   attempt: Attempt,
   error: CryptokiError,
@@ -226,7 +237,7 @@ async function reconcileFailure(
     if (error.value === CKR.PIN_LOCKED) return lockedError(attempt, native);
     return loginError(attempt, 'login-refused', `refused the PIN (${native.name})`, {
       native,
-      hint: `${isPinUnwanted ? `${PIN_PAD} ` : ''}${isLuna(token) ? `${LUNA_ROLE_ADVICE} ` : ''}Find out how many attempts are left, and correct the secret. Then run "keyferry devices --retry-pin" once. Until then, other machines may not log in to this token either.`,
+      hint: `${isPinUnwanted ? `${PIN_PAD} ` : ''}${productAdvice(attempt)}Find out how many attempts are left, and correct the secret. Then run "keyferry devices --retry-pin" once. Until then, other machines may not log in to this token either.`,
     });
   }
   if (BUSY.has(error.value)) {

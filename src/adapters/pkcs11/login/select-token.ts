@@ -45,8 +45,8 @@ export async function selectToken(
       (slot === undefined || token.slot === BigInt(slot)),
   );
   // The accelerator must not stand in for a card set that is missing, so only its own name selects it.
-  const isChosen = (selector.token ?? selector.serial ?? slot) !== undefined && !named.some(isInitialised);
-  const matches = isChosen ? named : named.filter(isInitialised);
+  const isChosen = (selector.token ?? selector.serial ?? slot) !== undefined && !named.some(isOrdinary);
+  const matches = isChosen ? named : named.filter(isOrdinary);
   const [only] = matches;
   if (only === undefined) {
     const isEmpty = tokens.length === 0;
@@ -71,10 +71,17 @@ export async function selectToken(
 
 const isInitialised = ({ flags }: TokenInfo): boolean => (flags & CKF.TOKEN_INITIALIZED) !== 0;
 
+/**
+ * False for the accelerator of an nShield. With firmware 13.8, only its label shows that, because it calls itself
+ * initialised (https://github.com/openssl-projects/pkcs11-provider/issues/768).
+ */
+const isOrdinary = (token: TokenInfo): boolean =>
+  isInitialised(token) && !(isNShield(token) && /^(loadshared )?accelerator$/i.test(token.label));
+
 /** Returns the tokens to offer. The accelerator of an nShield is among them only if there is no other token. */
 export async function listTokens(name: string, module: Cryptoki): Promise<TokenInfo[]> {
   const tokens = await usableTokens(name, module, 1);
-  return tokens.some(isInitialised) ? tokens.filter(isInitialised) : tokens;
+  return tokens.some(isOrdinary) ? tokens.filter(isOrdinary) : tokens;
 }
 
 async function usableTokens(name: string, module: Cryptoki, atOnce: number): Promise<TokenInfo[]> {

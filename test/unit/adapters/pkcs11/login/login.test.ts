@@ -57,10 +57,14 @@ beforeEach(() => {
   token = new FakeToken();
 });
 
-async function login(pin: Secret, options: { retryPin?: boolean; home?: string } = {}): Promise<string> {
+async function login(
+  pin: Secret,
+  options: { retryPin?: boolean; home?: string; adapter?: string } = {},
+): Promise<string> {
   const guard = createLoginGuard({
     home: options.home ?? home,
     device: 'cluster',
+    adapter: options.adapter,
     retryPin: options.retryPin ?? false,
   });
   try {
@@ -92,6 +96,17 @@ describe('a login', () => {
     await expect(look({ retryPin: false, isPinAsked: true })).rejects.toMatchObject({ code: 'login-risky' });
     await expect(look({ retryPin: true, isPinAsked: true })).resolves.toBeUndefined();
     await expect(look({ retryPin: false, isPinAsked: false })).resolves.toBeUndefined();
+  });
+
+  test.each([
+    ['cloudhsm', 'only-a-password', true],
+    ['cloudhsm', 'app:wrong-password', false],
+    ['pkcs11', 'only-a-password', false],
+  ])('that %s refuses for %s names the form user:password: %s', async (adapter, pin, isNamed) => {
+    const guard = createLoginGuard({ home, device: 'cluster', adapter, retryPin: false });
+    const error = await guard.login(token.module(), 5n, token.info(), new Secret(pin)).catch((cause) => cause);
+    expect(error.code).toBe('login-refused');
+    expect(error.hint.includes('user:password')).toBe(isNamed);
   });
 
   test('is recorded as a try before the device sees the PIN', async () => {
@@ -193,10 +208,15 @@ describe('a login with an unknown outcome', () => {
     expect(token.tried).toHaveLength(1);
   });
 
-  test('is not repeated on a Luna, whose policy may allow very few wrong PINs', async () => {
-    token.model = 'LunaSA 7.7.0';
+  test.each([
+    ['LunaSA 7.7.0', 'pkcs11'],
+    ['Cryptovisor7', 'pkcs11'],
+    ['a model of the future', 'luna-classic'],
+  ])('is not repeated on a Luna (%s, %s), whose policy may allow very few wrong PINs', async (model, adapter) => {
+    token.model = model;
     token.fault = new CryptokiError('C_Login', CKR.DEVICE_ERROR);
-    expect([await login(WRONG), await login(WRONG)]).toEqual(['device-unreachable', 'login-remembered']);
+    const codes = [await login(WRONG, { adapter }), await login(WRONG, { adapter })];
+    expect(codes).toEqual(['device-unreachable', 'login-remembered']);
     expect(token.tried).toHaveLength(1);
   });
 

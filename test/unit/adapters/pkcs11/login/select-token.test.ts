@@ -31,3 +31,13 @@ test('a blank token of another vendor is not selected', async () => {
   const blank = moduleWith({ ...ACCELERATOR, manufacturer: 'SoftHSM project' });
   await expect(selectToken('old', blank, { slot: 0 })).rejects.toMatchObject({ code: 'token-not-found' });
 });
+
+test.each(['accelerator', 'loadshared accelerator'])('an initialised "%s" is known by its label', async (label) => {
+  const accelerator = { ...ACCELERATOR, label, flags: 0x609 };
+  await expect(selectToken('old', moduleWith(accelerator), {})).rejects.toMatchObject({ code: 'token-not-found' });
+  expect(await selectToken('old', moduleWith(accelerator, CARDS), {})).toMatchObject({ label: 'cards' });
+  expect(await selectToken('old', moduleWith(accelerator, CARDS), { token: label })).toMatchObject({ label });
+  expect(await listTokens('old', moduleWith(accelerator, CARDS))).toMatchObject([{ label: 'cards' }]);
+  const ofOtherVendor = moduleWith({ ...accelerator, manufacturer: 'SoftHSM project' });
+  expect(await selectToken('old', ofOtherVendor, {})).toMatchObject({ label });
+});
