@@ -1,9 +1,9 @@
 /**
- * Checks whether bytes can be a key, before a device stores them. Finds common mistakes, such as a key that is still
- * hex or base64 text, and weak keys.
+ * Checks whether bytes can be a key, before a device stores them. In a file, it finds common mistakes, such as a key
+ * that is still hex or base64 text, and weak keys.
  */
 import { charactersOf, isPrintable, type TextForm, textFormOf } from '../encoding/text-form.ts';
-import type { ClearKeyType } from './clear-key.ts';
+import type { ClearKey, ClearKeyType } from './clear-key.ts';
 import { SECRET_BYTES } from './key-types.ts';
 
 /** All possible key lengths. The lengths of AES include the only length of triple DES. */
@@ -20,17 +20,12 @@ export interface ClearKeyVerdict {
 const refusal = (problem: string): ClearKeyVerdict => ({ problem, notes: [] });
 
 /**
- * Checks whether these bytes can be a key of this type. Finds a wrong length and common mistakes: a key as hex or
- * base64 text, a newline at the end, a constant, and triple-DES keys that are weak or only single DES (NIST SP 800-67
- * rev. 2 §3.3).
+ * Checks whether the bytes of a file can be a key of this type. Finds a wrong length and common mistakes: a key as hex
+ * or base64 text, a newline at the end, a constant, and triple-DES keys that are weak or only single DES (NIST SP
+ * 800-67 rev. 2 §3.3).
  */
 export function checkClearKey(type: ClearKeyType, bytes: Uint8Array): ClearKeyVerdict {
-  const lengths = SECRET_BYTES[type].join(', ').replace(/, (\d+)$/, ' or $1');
-  const problem = bytesProblem(bytes, {
-    isAllowed: (length) => SECRET_BYTES[type].includes(length),
-    requirement: `${NAMES[type]} key has ${lengths}`,
-    isPlausible: isKeyLength,
-  });
+  const problem = fileProblem(type, bytes);
   if (problem !== null) return refusal(problem);
   const verdict = type === 'des3' ? checkTripleDes(bytes) : { problem: null, notes: [] };
   // This is only a note, because one random AES-128 key in three million is printable too.
@@ -39,37 +34,42 @@ export function checkClearKey(type: ClearKeyType, bytes: Uint8Array): ClearKeyVe
 }
 
 /**
- * Like `checkClearKey`, for key material of other types. `name` is the type with its article, for the message. Returns
- * null if there is no problem.
+ * Says why material from a device does not fit, or returns null if it does. Applications may use any bytes as their key,
+ * even text, and nobody can decode a key inside its device. So only the length of a key counts. `name` is the type with
+ * its article, and `lengths` are either the allowed numbers of bytes or their range.
  */
-export function materialProblem(name: string, least: number, most: number, bytes: Uint8Array): string | null {
-  const isAllowed = (length: number): boolean => length >= least && length <= most;
-  const requirement = `${name} takes ${least === most ? `exactly ${least}` : `${least} to ${most}`}`;
-  return bytesProblem(bytes, {
-    isAllowed,
-    requirement,
-    isPlausible: (length) => isAllowed(length) || isKeyLength(length),
-  });
+export function materialProblem(name: string, lengths: Lengths, material: ClearKey): string | null {
+  const bytes = material.reveal();
+  const isList = !('least' in lengths);
+  if (isList ? !lengths.includes(bytes.length) : bytes.length < lengths.least || bytes.length > lengths.most)
+    return `it holds ${bytes.length} bytes, and ${name} has ${inWords(lengths)}`;
+  // Random bytes and the content of an opaque object have no uses, because they are no key yet.
+  return material.usage === undefined ? constantProblem(bytes) : null;
 }
 
-interface LengthRule {
-  readonly isAllowed: (length: number) => boolean;
-  /** The allowed lengths in words, for the message: "it holds 31 bytes, and …". */
-  readonly requirement: string;
-  /** True if some kind of key has this length. Text that decodes to such a length is probably an encoded key. */
-  readonly isPlausible: (length: number) => boolean;
+/** Like `materialProblem`, for a key of this type. */
+export const lengthProblem = (type: ClearKeyType, material: ClearKey): string | null =>
+  materialProblem(`${NAMES[type]} key`, SECRET_BYTES[type], material);
+
+type Lengths = readonly number[] | { readonly least: number; readonly most: number };
+
+function inWords(lengths: Lengths): string {
+  if (!('least' in lengths)) return lengths.join(', ').replace(/, (\d+)$/, ' or $1');
+  return lengths.least === lengths.most ? `exactly ${lengths.least}` : `${lengths.least} to ${lengths.most}`;
 }
 
-function bytesProblem(bytes: Uint8Array, { isAllowed, requirement, isPlausible }: LengthRule): string | null {
-  const encoded = encodedAs(bytes, isPlausible);
-  if (!isAllowed(bytes.length)) {
-    const looks = encoded ?? (isPrintable(bytes) ? 'text' : withNewline(bytes, isPlausible));
-    const text = `it holds ${bytes.length} bytes, and ${requirement}`;
+function fileProblem(type: ClearKeyType, bytes: Uint8Array): string | null {
+  const encoded = encodedAs(bytes);
+  if (!SECRET_BYTES[type].includes(bytes.length)) {
+    const looks = encoded ?? (isPrintable(bytes) ? 'text' : withNewline(bytes));
+    const text = `it holds ${bytes.length} bytes, and ${NAMES[type]} key has ${inWords(SECRET_BYTES[type])}`;
     return looks === null ? text : `${text}; it looks like ${looks}`;
   }
-  if (encoded !== null) return `it holds ${bytes.length} bytes, but looks like ${encoded}`;
-  return bytes.every((byte) => byte === bytes[0]) ? 'all its bytes are the same, so it cannot be a key' : null;
+  return encoded === null ? constantProblem(bytes) : `it holds ${bytes.length} bytes, but looks like ${encoded}`;
 }
+
+const constantProblem = (bytes: Uint8Array): string | null =>
+  bytes.every((byte) => byte === bytes[0]) ? 'all its bytes are the same, so it cannot be a key' : null;
 
 const isKeyLength = (length: number): boolean => KEY_BYTES.includes(length);
 
@@ -77,7 +77,7 @@ const isKeyLength = (length: number): boolean => KEY_BYTES.includes(length);
  * Returns what the bytes are if they are a private key, PEM, or a key in hex or base64, else null. Says how to decode
  * the key, if that is possible.
  */
-function encodedAs(bytes: Uint8Array, isPlausible: LengthRule['isPlausible']): string | null {
+function encodedAs(bytes: Uint8Array): string | null {
   // Most keys return here. They must not become a string, because a string cannot be wiped.
   const characters = charactersOf(bytes);
   if (!isPrintable(characters)) return containerOf(bytes);
@@ -93,7 +93,7 @@ function encodedAs(bytes: Uint8Array, isPlausible: LengthRule['isPlausible']): s
   const container = form === null ? null : containerOf(form.bytes);
   if (container !== null) return container;
   const length = form?.bytes.length ?? 0;
-  if (form === null || (form.name !== 'hex' && !isPlausible(length))) return null;
+  if (form === null || (form.name !== 'hex' && !isKeyLength(length))) return null;
   const newline = /[\r\n]$/.test(text) ? ' with a newline at the end' : '';
   const name = form.name === 'hex' ? `${2 * length} hex digits` : form.name;
   return `${name}${newline}: the text of ${length} bytes; decode it first (${decoderOf(text, form, bytes)})`;
@@ -131,9 +131,9 @@ function decoderOf(text: string, { name, bytes, isPadded }: TextForm, file: Uint
   return [...decoding, 'base64 -d'].join(' | ');
 }
 
-function withNewline(bytes: Uint8Array, isPlausible: LengthRule['isPlausible']): string | null {
+function withNewline(bytes: Uint8Array): string | null {
   const length = bytes.length - (bytes.at(-2) === 0x0d ? 2 : 1);
-  return bytes.at(-1) === 0x0a && isPlausible(length) ? `${length} bytes with a newline at the end` : null;
+  return bytes.at(-1) === 0x0a && isKeyLength(length) ? `${length} bytes with a newline at the end` : null;
 }
 
 /** The weak and semi-weak DES keys, with all parity bits set to 0. */

@@ -40,14 +40,15 @@ interface ClearArguments {
 
 const article = (spec: string): string => `${/^[EHR]/.test(spec) ? 'an' : 'a'} ${spec} key`;
 
-/** Says why these bytes cannot be the material of a key with this spec. Returns null if they can. */
-function problemOf(spec: string | undefined, material: ClearKey, region: string): string | null {
+/** Says why these bytes cannot be the material of a key with this spec. Returns null if they can, or may. */
+function problemOf(spec: string | undefined, material: ClearKey | undefined, region: string): string | null {
   const importable = importableSpec(spec);
   const length = importable === undefined ? null : specModel(importable, region).materialBytes;
   if (importable === undefined || length === null)
     return `${article(spec ?? '')} accepts no material in plaintext; wrap the key on its source device`;
+  if (material === undefined) return null;
   if (material.type === 'des3') return 'triple DES has no counterpart in AWS KMS';
-  return materialProblem(article(importable), length.least, length.most, material.reveal());
+  return materialProblem(article(importable), length, material);
 }
 
 /**
@@ -125,7 +126,7 @@ export const importClearMaterial = kmsAction({
     const findings = await previewImport(kms, args);
     const { material, like } = args;
     const spec = like === undefined ? null : specOf({ like }, kms.region).value;
-    const problem = material === undefined || spec === null ? null : problemOf(spec, material, kms.region);
+    const problem = spec === null ? null : problemOf(spec, material, kms.region);
     return problem === null ? findings : [...findings, block(`the material cannot be imported: ${problem}`)];
   },
   async perform(kms, { args }) {

@@ -216,10 +216,9 @@ const NO_LOGIN = 'If this token has no login at all, delete "pin:" from its entr
 const hasPinPad = ({ flags }: Pick<TokenInfo, 'flags'>): boolean => (flags & CKF.PROTECTED_AUTHENTICATION_PATH) !== 0;
 
 /** Names the usual mistake with a PIN of this product. The text is empty, or ends with a space. */
-function productAdvice({ token: { model, manufacturer }, pin, options: { adapter } }: Attempt): string {
+function productAdvice({ token: { model }, pin, options: { adapter } }: Attempt): string {
   if (isLuna({ adapter, model })) return `${LUNA_ROLE_ADVICE} `;
-  const isCloudHsm = adapter === 'cloudhsm' || /cavium|marvell/i.test(manufacturer);
-  return isCloudHsm && !pin.reveal().includes(':')
+  return adapter === 'cloudhsm' && !pin.reveal().includes(':')
     ? 'AWS CloudHSM needs the PIN in the form user:password, and this PIN has no colon. '
     : '';
 }

@@ -10,7 +10,7 @@ import { artifact, extractable, optionalKey } from '../../../device/kit/argument
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../device/kit/create-object.ts';
 import { allowLost } from '../../../device/kit/lost-restrictions.ts';
-import { checkClearKey } from '../../../primitives/keys/check-clear-key.ts';
+import { lengthProblem } from '../../../primitives/keys/check-clear-key.ts';
 import {
   type ClearKey,
   type ClearMethod,
@@ -80,7 +80,7 @@ function problemsOf(hsm: YubiHsm, args: Args): readonly (string | null)[] {
   if (!hasLabel) return ['it needs "label", or a key that it is "like"'];
   // A triple-DES key has the length of AES-192, so only its type shows the difference.
   if ((args.material?.type ?? args.like?.locator.type) === 'des3') return ['a YubiHSM stores no triple-DES keys'];
-  const { problem } = args.material === undefined ? { problem: null } : checkClearKey('aes', args.material.reveal());
+  const problem = args.material === undefined ? null : lengthProblem('aes', args.material);
   if (problem !== null) return [`the key cannot be imported: ${problem}`];
   const request = requestFor(hsm, args);
   return [

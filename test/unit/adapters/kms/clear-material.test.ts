@@ -77,14 +77,14 @@ describe('import-clear-material', () => {
     await device.close();
   });
 
-  const base64 = Buffer.from(randomBytes(32).toString('base64'));
+  it.each(['hex', 'base64'] as const)('imports 32 bytes that look like %s as they are', async (form) => {
+    const { device } = await openStubbedKms();
+    const text = Buffer.from(randomBytes(24).toString(form).slice(0, 32));
+    expect((await device.perform(await clearCall(device, await createdKey(device), text))).violations).toEqual([]);
+    await device.close();
+  });
+
   it.each([
-    ['hex digits', Buffer.from(randomBytes(32).toString('hex')), /exactly 32; it looks like 64 hex digits.*xxd/],
-    ['the 32 hex digits of 16 bytes', Buffer.from(randomBytes(16).toString('hex')), /looks like 32 hex digits/],
-    ['base64', base64, /exactly 32; it looks like base64/],
-    ['base64 with a newline', Buffer.concat([base64, Buffer.from('\n')]), /base64 with a newline/],
-    ['text', Buffer.from('the quick brown fox'), /it looks like text/],
-    ['a newline at the end', Buffer.concat([randomBytes(32), Buffer.from('\n')]), /32 bytes with a newline/],
     ['too short', randomBytes(16), /holds 16 bytes.*exactly 32$/],
     ['too long', randomBytes(64), /holds 64 bytes.*exactly 32$/],
     ['empty', Buffer.alloc(0), /holds 0 bytes/],
@@ -189,10 +189,11 @@ describe('import-clear-material', () => {
         { ...base, material: material(33) },
         { ...base, material: notYet('artifact') },
         { ...base, material: notYet('artifact'), expires: '400d' },
+        { ...base, material: notYet('artifact'), like: sourceKey({ class: 'private', type: 'rsa', bits: 2048 }) },
       ],
       null,
     );
-    expect(found.map((list) => list.map(({ level }) => level))).toEqual([[], ['block'], [], ['block']]);
+    expect(found.map((list) => list.map(({ level }) => level))).toEqual([[], ['block'], [], ['block'], ['block']]);
     await device.close();
   });
 });

@@ -189,6 +189,14 @@ describe('import-key', () => {
     expect(await listKeys(device)).toEqual([]);
   });
 
+  it('imports material from a device that looks like text, but no such file', async () => {
+    const device = await openSimulated(cloudhsm);
+    const text = Buffer.from(randomBytes(16).toString('hex'));
+    await expect(device.perform(call({ path: keyFile(text) }))).rejects.toThrow('decode it first');
+    expect((await device.perform(call({ material: new ClearKey('aes', text) }))).violations).toEqual([]);
+    expect(await listKeys(device)).toMatchObject([{ bits: 256 }]);
+  });
+
   it('needs either a file or a key, and a label and type', async () => {
     const device = await openSimulated(cloudhsm);
     const path = keyFile(randomBytes(16));

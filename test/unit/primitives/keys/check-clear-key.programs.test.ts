@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { checkClearKey, materialProblem } from '../../../../src/primitives/keys/check-clear-key.ts';
+import { ClearKey } from '../../../../src/primitives/keys/clear-key.ts';
 
 const bytesOf = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'));
 /** Three DES keys with odd parity, none of them weak. */
@@ -105,40 +106,25 @@ describe('checkClearKey', () => {
 });
 
 describe('materialProblem', () => {
-  const hmac = (bytes: Uint8Array) => materialProblem('an HMAC_384 key', 48, 128, bytes);
-  const base64 = (length: number) => Buffer.from(randomBytes(length).toString('base64'));
-
-  it.each([48, 64, 100, 128])('accepts %i random bytes if 48 to 128 are allowed', (length) => {
-    expect(hmac(randomBytes(length))).toBeNull();
-  });
+  const key = (bytes: Uint8Array): ClearKey => new ClearKey('aes', bytes, { encrypt: true });
+  const hmac = (material: ClearKey) => materialProblem('an HMAC_384 key', { least: 48, most: 128 }, material);
 
   it.each([
-    ['one byte too few', randomBytes(47), 'it holds 47 bytes, and an HMAC_384 key takes 48 to 128'],
-    ['one byte too many', Buffer.alloc(129, 'ÿ0', 'latin1'), 'it holds 129 bytes, and an HMAC_384 key takes 48 to 128'],
-    ['an empty key', new Uint8Array(0), 'it holds 0 bytes, and an HMAC_384 key takes 48 to 128'],
-    ['bytes that are all the same', new Uint8Array(64), 'all its bytes are the same, so it cannot be a key'],
-  ])('refuses %s', (_what, bytes, why) => {
-    expect(hmac(bytes)).toBe(why);
+    ['the fewest bytes', randomBytes(48)],
+    ['the most bytes', randomBytes(128)],
+    ['hex digits', Buffer.from(randomBytes(32).toString('hex'))],
+    ['base64', Buffer.from(randomBytes(48).toString('base64'))],
+    ['a constant', new Uint8Array(64)],
+  ])('accepts a key that consists of %s', (_what, bytes) => {
+    expect(hmac(key(bytes))).toBeNull();
   });
 
-  it.each([
-    ['hex of 32 bytes, although its length is allowed', Buffer.from(randomBytes(32).toString('hex')), '64 hex digits'],
-    ['base64 of 48 bytes, although its length is allowed', base64(48), 'base64: the text of 48 bytes'],
-    ['base64 of an AES key', base64(32), 'base64: the text of 32 bytes'],
-    ['base64 that is too long', Buffer.concat([base64(128), Buffer.from('\n')]), 'base64 with a newline at the end'],
-    [
-      'a newline after a key of the maximum length',
-      Buffer.from(`${'ÿ0'.repeat(64)}\n`, 'latin1'),
-      '128 bytes with a newline',
-    ],
-    ['a sentence', Buffer.from('too short and readable'), 'looks like text'],
-  ])('recognises %s', (_what, bytes, why) => {
-    expect(hmac(bytes)).toContain(why);
+  it.each([0, 47, 129])('refuses %i bytes', (length) => {
+    expect(hmac(key(randomBytes(length)))).toBe(`it holds ${length} bytes, and an HMAC_384 key has 48 to 128`);
   });
 
-  it('says "exactly" if only one length is allowed', () => {
-    expect(materialProblem('a SYMMETRIC_DEFAULT key', 32, 32, randomBytes(31))).toMatch(/takes exactly 32$/);
-    expect(materialProblem('a SYMMETRIC_DEFAULT key', 32, 32, randomBytes(32))).toBeNull();
+  it('refuses a constant that has never been a key', () => {
+    expect(hmac(new ClearKey('aes', new Uint8Array(64)))).toContain('all its bytes are the same');
   });
 });
 

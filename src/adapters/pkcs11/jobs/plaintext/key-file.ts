@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
-import { checkClearKey } from '../../../../primitives/keys/check-clear-key.ts';
+import { checkClearKey, lengthProblem } from '../../../../primitives/keys/check-clear-key.ts';
 import { ClearKey, type ClearKeyType } from '../../../../primitives/keys/clear-key.ts';
 import { systemReason } from '../../../../primitives/storage/read-file.ts';
 
@@ -74,7 +74,7 @@ const failure = (
 /** Throws `argument-invalid` if the key does not have this type or this length. `what` names the key in messages. */
 export function requireFit(key: ClearKey, type: ClearKeyType, bits: number | undefined, what: string): void {
   if (key.type !== type) throw invalid(`${what} is of type ${key.type} and cannot become a key of type ${type}.`);
-  const { problem } = checkClearKey(type, key.reveal());
+  const problem = lengthProblem(type, key);
   if (problem !== null) throw invalid(`${what} cannot be imported: ${problem}.`);
   const actualBits = key.reveal().length * 8;
   if (bits !== undefined && bits !== actualBits) {

@@ -111,6 +111,11 @@ describe('import-key and put-symmetric-key', () => {
     expect(violations).toMatchObject([{ code: 'verification-failed' }]);
   });
 
+  it('imports a key that looks like text as it is', async () => {
+    const text = { ...args, material: clear(Buffer.from('00112233445566778899aabbccddeeff')) };
+    expect((await (await open()).perform({ action: 'import-key', args: text })).violations).toEqual([]);
+  });
+
   it.each([
     [{ material: clear(new Uint8Array(20)) }, 'it holds 20 bytes, and an AES key has 16, 24 or 32'],
     [{ material: clear(new Uint8Array(32)) }, 'all its bytes are the same, so it cannot be a key'],
