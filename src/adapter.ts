@@ -41,6 +41,14 @@ export { KeyferryError } from './primitives/errors/keyferry-error.ts';
 export type { EcbSample } from './primitives/keys/fingerprint.ts';
 export { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from './primitives/keys/fingerprint.ts';
 export type { KeyRef, Versions } from './primitives/keys/key-record.ts';
+export {
+  type Property,
+  type PropertyRow,
+  type PropertyTable,
+  restrictionsBy,
+  rowOf,
+} from './primitives/keys/property-table.ts';
+export { HIDDEN, type RestrictionName, type Restrictions } from './primitives/keys/restrictions.ts';
 export type { Secret } from './primitives/keys/secret.ts';
 export type { WrappedKey } from './primitives/keys/wrapped-key.ts';
 export { object, optional, path, required, withDefault } from './primitives/schema/shape.ts';

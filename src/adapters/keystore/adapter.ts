@@ -77,7 +77,8 @@ export const keystore = defineAdapter<Keystore>({
       store.add({ ...key, spki, material: createPublicKey({ key: spki, type: 'spki', format: 'der' }) });
     },
     wrap: async (_store, key, wrappingKey, mechanism) => wrap(key, wrappingKey, mechanism),
-    refusal(_store, { bits }, mechanism) {
+    refusal(_store, { bits, refusal }, mechanism) {
+      if (refusal !== undefined) return refusal;
       const { kind, hash = 'sha1' } = mechanismNamed(mechanism) ?? {};
       const isTooLong = kind === 'rsa-oaep' && bits > 8 * oaepCapacity(MIN_WRAPPING_BITS, hash);
       return isTooLong ? 'the secret is too long for RSA-OAEP' : null;

@@ -2,6 +2,7 @@
 import { createPublicKey, createSecretKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { readable, type Usage } from '../../primitives/keys/key-record.ts';
+import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 
 export interface Entry {
   readonly alias: string | undefined;
@@ -15,8 +16,9 @@ export interface Entry {
   readonly hmacHash?: string | undefined;
   /** Absent if the file does not restrict the key. */
   readonly uses?: readonly Usage[] | undefined;
-  /** A sentence for the plan. */
-  readonly note?: string | undefined;
+  readonly restrictions?: Restrictions | undefined;
+  /** Says why the plan must block the key until somebody completes the file. */
+  readonly refusal?: string | undefined;
 }
 
 export interface NamedCertificate {

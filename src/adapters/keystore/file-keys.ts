@@ -16,6 +16,7 @@ export interface HeldKey extends StoredKey {
   /** Only for private and public keys. */
   readonly spki?: Buffer | undefined;
   readonly note?: string | undefined;
+  readonly refusal?: string | undefined;
 }
 
 type Kind = Omit<HeldKey, 'label' | 'id' | 'attributes' | 'material'> & { readonly uses: readonly Usage[] };
@@ -33,7 +34,7 @@ export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
   const labels = new Set<string>();
   const firstLabels = new Map<string, string>();
   return entries.map((entry) => {
-    const { alias, material, hmacHash } = entry;
+    const { alias, material, hmacHash, restrictions, refusal } = entry;
     const name = readable(alias || parse(path).name);
     let label = name;
     // A label that keyferry chooses must not take the alias of a later entry.
@@ -47,7 +48,7 @@ export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
     firstLabels.set(id, twin ?? label);
     const note =
       twin === undefined
-        ? entry.note
+        ? undefined
         : `it is the same key as "${twin}", so both have one id and share one certificate; if applications need both labels, give this one a new-id in a list of keys`;
     const attributes = { ...usageFor(kind, uses, entry.uses), extractable: true };
     return {
@@ -57,7 +58,8 @@ export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
       material,
       note,
       attributes,
-      ...(hmacHash !== undefined && { declared: { hmacHash } }),
+      refusal,
+      ...((hmacHash ?? restrictions) !== undefined && { declared: { hmacHash, restrictions } }),
     };
   });
 }

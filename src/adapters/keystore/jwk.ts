@@ -4,6 +4,7 @@ import { createSecretKey, type JsonWebKey, X509Certificate } from 'node:crypto';
 import { readHash } from '../../primitives/keys/hmac-hash.ts';
 import type { Usage } from '../../primitives/keys/key-record.ts';
 import { SECRET_BYTES } from '../../primitives/keys/key-types.ts';
+import { type Property, type PropertyTable, restrictionsBy } from '../../primitives/keys/property-table.ts';
 import {
   type Contents,
   damaged,
@@ -25,6 +26,32 @@ interface Jwk extends JsonWebKey {
   readonly key_ops?: readonly string[];
   readonly x5c?: readonly string[];
 }
+
+const MATERIAL = { arrives: 'It is a part of the key' };
+const USES = { arrives: 'It decides the uses' };
+const OF_CERTIFICATE = { harmless: 'It only points to a certificate, and no device reads it' };
+
+/** The members of a private or secret JWK. The names with `=` stand for particular values. */
+export const JWK_MEMBERS: PropertyTable = {
+  ...Object.fromEntries(
+    ['kty', 'k', 'n', 'e', 'd', 'p', 'q', 'dp', 'dq', 'qi', 'crv', 'x', 'y'].map((name) => [name, MATERIAL]),
+  ),
+  kid: { arrives: 'It is the label' },
+  use: USES,
+  key_ops: USES,
+  // A limit to one mode, hash or signature padding is harmless, because applications go on choosing the same one.
+  alg: { arrives: 'It decides the type, the uses and the hash of an HMAC key' },
+  'alg=RSA-OAEP': { loss: 'oaep-only' },
+  x5c: { arrives: 'It moves as the certificates of the key' },
+  x5u: OF_CERTIFICATE,
+  x5t: OF_CERTIFICATE,
+  'x5t#S256': OF_CERTIFICATE,
+  ext: { harmless: 'It only tells Web Crypto whether a key is exportable, and copies are non-exportable by default' },
+  iat: { harmless: 'It only records when the key was issued' },
+};
+
+/** The algorithms of private keys in the IANA registry "JSON Web Signature and Encryption Algorithms". */
+const PAIR_ALGORITHM = /^([REP]S\d+K?|Ed(DSA|25519|448)|RSA1_5|RSA-OAEP(-\d+)?|ECDH-ES(\+A\d+KW)?)$/;
 
 const SIGNING: readonly Usage[] = ['sign', 'verify'];
 const ENCRYPTING: readonly Usage[] = ['encrypt', 'decrypt', 'derive'];
@@ -74,10 +101,38 @@ const aliasOf = ({ kid }: Jwk): string | undefined => kid?.toString();
 
 function entryOf(jwk: Jwk): Entry {
   const alias = aliasOf(jwk);
-  const entry = { alias, isEncrypted: false, uses: usesOf(jwk) };
-  if (jwk.kty === 'oct') return { ...entry, ...secretOf(jwk, entry.uses) };
   if ('oth' in jwk) throw unsupported(`an RSA key${quoted(alias)} with more than two primes`);
-  return { ...entry, material: privateKeyFromJwk(jwk.kty === 'RSA' ? completeRsa(jwk, alias) : jwk, alias) };
+  const uses = usesOf(jwk);
+  const key =
+    jwk.kty === 'oct'
+      ? secretOf(jwk, uses)
+      : { material: privateKeyFromJwk(jwk.kty === 'RSA' ? completeRsa(jwk, alias) : jwk, alias) };
+  const restrictions = restrictionsBy(JWK_MEMBERS, [...Object.keys(jwk), ...valuesOf(jwk, key, uses)]);
+  return { ...key, alias, isEncrypted: false, uses, restrictions };
+}
+
+type JwkKey = Omit<Entry, 'alias' | 'isEncrypted'>;
+
+/** The uses that a key of each kind can get. Those of a public key count as well, because everybody has that key. */
+const POSSIBLE_USES: Readonly<Record<string, readonly Usage[]>> = {
+  'generic-secret': SIGNING,
+  aes: ['encrypt', 'decrypt', 'wrap', 'unwrap'],
+  rsa: [...SIGNING, 'encrypt', 'decrypt', 'wrap', 'unwrap'],
+};
+
+/** Returns the values of `alg` and `key_ops` that say more than the uses of the key do. */
+function valuesOf({ kty, alg, key_ops: operations = [] }: Jwk, key: JwkKey, uses: readonly Usage[] = []): Property[] {
+  const possible = POSSIBLE_USES[key.secretType ?? key.material.asymmetricKeyType ?? ''];
+  const lacking = operations.filter((each) => possible?.every((use) => use !== OPERATIONS.get(each)));
+  const decrypts = kty === 'RSA' && (uses.includes('decrypt') || uses.includes('unwrap'));
+  const isUnknown = kty !== 'oct' && alg !== undefined && !PAIR_ALGORITHM.test(alg);
+  return [
+    ...lacking.map((each) => `key_ops=${each}`),
+    ...(decrypts && alg?.startsWith('RSA-OAEP') ? [['alg=RSA-OAEP', 'true'] as const] : []),
+    ...(isUnknown ? [`alg=${alg}`] : []),
+    // A copy that an earlier release has made may have the wrong type.
+    ...(key.refusal === undefined ? [] : ['alg=missing']),
+  ];
 }
 
 function usesOf({ key_ops: operations, use, alg = '' }: Jwk): readonly Usage[] | undefined {
@@ -92,7 +147,10 @@ function usesOf({ key_ops: operations, use, alg = '' }: Jwk): readonly Usage[] |
   return use === 'enc' || /^(ECDH|A\d|dir$)/.test(alg) ? ENCRYPTING : undefined;
 }
 
-function secretOf(jwk: Jwk, uses: readonly Usage[] | undefined): Omit<Entry, 'alias' | 'isEncrypted'> {
+const NO_TYPE =
+  'its JWK does not say whether it is an AES key or an HMAC key; add "alg" to the JWK, such as "HS256" for an HMAC key, or "dir" for an AES key';
+
+function secretOf(jwk: Jwk, uses: readonly Usage[] | undefined): JwkKey {
   const { k = '', alg } = jwk;
   // Node.js skips characters that are not base64, and would return another key.
   if (!/^[\w+/-]+={0,2}$/.test(k) || k.replaceAll('=', '').length % 4 === 1)
@@ -109,6 +167,6 @@ function secretOf(jwk: Jwk, uses: readonly Usage[] | undefined): Omit<Entry, 'al
     statedBits !== undefined ||
     (SECRET_BYTES.aes.includes(length) && !alg?.startsWith('HS') && !uses?.some((use) => SIGNING.includes(use)));
   if (!isAes) return { material, secretType: 'generic-secret', hmacHash: readHash(alg) };
-  const note = 'its JWK names no use, so it counts as an AES key; for an HMAC key, add "alg": "HS256" to the JWK';
-  return { material, secretType: 'aes', note: uses ? undefined : note };
+  const isGuess = alg === undefined && !uses?.some((use) => POSSIBLE_USES.aes?.includes(use));
+  return { material, secretType: 'aes', refusal: isGuess ? NO_TYPE : undefined };
 }

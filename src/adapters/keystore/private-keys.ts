@@ -2,7 +2,8 @@
 import { createPrivateKey, createPublicKey, type JsonWebKey, type KeyObject, sign, verify } from 'node:crypto';
 import { contentOf, elementsOf, TAG } from '../../primitives/encoding/der.ts';
 import { PROBE_MESSAGE } from '../../primitives/keys/fingerprint.ts';
-import { damaged, quoted, unreadable, wiping } from './contents.ts';
+import { damaged, type Entry, quoted, unreadable, wiping } from './contents.ts';
+import { repairedRsa } from './rsa-numbers.ts';
 
 /** The identifiers of RSA, RSA-PSS, DSA, P-256, secp256k1, P-384, P-521 and the curves of RFC 8410, in hex. */
 const KNOWN = /^(2a864886f70d01010[1a]|2a8648ce380401|2a8648ce3d030107|2b810400(0a|22|23)|2b65(6e|6f|70|71))$/;
@@ -61,13 +62,24 @@ const numberIn = (field: Uint8Array): bigint =>
 export const isMultiPrime = (key: KeyObject): boolean =>
   key.asymmetricKeyType === 'rsa' && withRsaFields(key, ({ length }) => length > 9);
 
+/** Returns the key, with those RSA numbers corrected that follow from the others. Throws if it is damaged. */
+export function soundKey({ material, alias }: Entry): KeyObject {
+  if (fitsPublicKey(material)) return material;
+  const jwk = material.asymmetricKeyType === 'rsa' ? repairedRsa(material.export({ format: 'jwk' })) : null;
+  const repaired = jwk && createPrivateKey({ key: jwk, format: 'jwk' });
+  if (repaired !== null && fitsPublicKey(repaired) && signsForPublicKey(repaired)) return repaired;
+  throw damaged(`the private key${quoted(alias)} does not belong to its public key`);
+}
+
+const signsForPublicKey = (key: KeyObject): boolean =>
+  verify('sha256', PROBE_MESSAGE, createPublicKey(key), sign('sha256', PROBE_MESSAGE, key));
+
 /**
  * Copies are compared by their public keys, and Node.js takes the public key of RSA and EC from the file without a
  * check. A damaged private key would therefore pass as a good copy.
  */
-export function fitsPublicKey(key: KeyObject): boolean {
-  if (key.asymmetricKeyType === 'ec')
-    return verify('sha256', PROBE_MESSAGE, createPublicKey(key), sign('sha256', PROBE_MESSAGE, key));
+function fitsPublicKey(key: KeyObject): boolean {
+  if (key.asymmetricKeyType === 'ec') return signsForPublicKey(key);
   if (key.asymmetricKeyType !== 'rsa' || isMultiPrime(key)) return true;
   // A signature would not show wrong CRT values, because OpenSSL then signs again without them. An HSM does not.
   const [, n = 0n, e = 0n, d = 0n, p = 0n, q = 0n, dp = 0n, dq = 0n, qi = 0n] = withRsaFields(key, (fields) =>

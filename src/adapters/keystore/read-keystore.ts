@@ -4,11 +4,11 @@ import { contentLines } from '../../primitives/encoding/text-form.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { readNamedFile, textFrom } from '../../primitives/storage/read-file.ts';
 import { requireTrustworthy } from '../../primitives/storage/trusted-file.ts';
-import { type Contents, damaged, type Passwords, quoted, unreadable, wiping } from './contents.ts';
+import { type Contents, damaged, type Passwords, unreadable, wiping } from './contents.ts';
 import { readJks } from './jks.ts';
 import { readJwk } from './jwk.ts';
 import { readPem } from './pem-file.ts';
-import { fitsPublicKey } from './private-keys.ts';
+import { soundKey } from './private-keys.ts';
 import { SEQUENCE, unreadBinary, unreadText } from './unread-formats.ts';
 
 const MAX_MEBIBYTES = 8;
@@ -61,9 +61,7 @@ async function checkedContents(path: string, bytes: Buffer, passwords: Passwords
       `has no private or secret key${contents.others.some(({ kind }) => kind === 'data') ? ' in a form that keyferry reads' : ''}`,
       'Set "path" to the file with the keys.',
     );
-  const broken = contents.entries.find(({ material }) => !fitsPublicKey(material));
-  if (broken !== undefined) throw damaged(`the private key${quoted(broken.alias)} does not belong to its public key`);
-  return contents;
+  return { ...contents, entries: contents.entries.map((entry) => ({ ...entry, material: soundKey(entry) })) };
 }
 
 async function contentsOf(path: string, bytes: Buffer, passwords: Passwords): Promise<Contents | null> {

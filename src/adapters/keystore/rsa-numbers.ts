@@ -1,11 +1,13 @@
-/** Completes an RSA key of which a file has only some numbers. JWK and OpenSSH may leave out what can be computed. */
+/**
+ * Computes the numbers of an RSA key that follow from the others. JWK and OpenSSH may leave them out, and some libraries
+ * write them wrongly.
+ */
 import type { JsonWebKey } from 'node:crypto';
 import { damaged, quoted, unsupported, wiping } from './contents.ts';
 
 /** The time of the arithmetic grows quickly with the length. OpenSSL uses no longer keys either. */
 export const MAX_BITS = 16_384;
 
-/** Keeps the numbers that the key has, so that a wrong one still shows as damage. */
 export function completeRsa(jwk: JsonWebKey, alias: string | undefined): JsonWebKey {
   if ([jwk.p, jwk.q, jwk.dp, jwk.dq, jwk.qi].every((member) => member !== undefined)) return jwk;
   const given = [jwk.n, jwk.e, jwk.d, jwk.p, jwk.q].map(numberOf);
@@ -19,6 +21,24 @@ export function completeRsa(jwk: JsonWebKey, alias: string | undefined): JsonWeb
   const computed = { p, q, dp: d % (p - 1n), dq: d % (q - 1n), qi: euclid(q, p).inverse };
   const missing = Object.entries(computed).filter(([name]) => jwk[name] === undefined);
   return { ...jwk, ...Object.fromEntries(missing.map(([name, number]) => [name, textOf(number)])) };
+}
+
+/**
+ * OpenSSL works with a key whose CRT numbers are wrong, and with one whose `d` is wrong. An HSM does not. Returns null
+ * unless either `d` or both CRT exponents confirm the public key, which therefore never changes.
+ */
+export function repairedRsa(jwk: JsonWebKey): JsonWebKey | null {
+  const numbers = [jwk.n, jwk.e, jwk.d, jwk.p, jwk.q, jwk.dp, jwk.dq].map(numberOf);
+  const [n = 0n, e = 0n, givenD = 0n, givenP = 0n, givenQ = 0n, dp = 0n, dq = 0n] = numbers;
+  if (n < 4n || e < 2n || numbers.some((number) => number >> BigInt(MAX_BITS) > 0n)) return null;
+  const factor = [givenP, givenQ].find((each) => each > 1n && each < n && n % each === 0n);
+  const p = factor ?? (givenD > 1n ? primeOf(n, e, givenD) : 0n);
+  if (p < 2n || p >= n) return null;
+  const q = n / p;
+  const fits = (ofP: bigint, ofQ: bigint): boolean => (e * ofP) % (p - 1n) === 1n && (e * ofQ) % (q - 1n) === 1n;
+  if (!fits(givenD, givenD) && !fits(dp, dq)) return null;
+  const d = fits(givenD, givenD) ? givenD : euclid(e, (p - 1n) * (q - 1n)).inverse;
+  return completeRsa({ kty: 'RSA', n: jwk.n, e: jwk.e, d: textOf(d), p: textOf(p) }, undefined);
 }
 
 const numberOf = (base64url = ''): bigint =>

@@ -1,5 +1,6 @@
 /** Translates between the keys of the transit engine and the keys of keyferry. */
 import type { StoredKey } from '../../adapter.ts';
+import { restrictionsOf } from './key-settings.ts';
 import { identityOf, WRAPPING_KEY_LABEL } from './names.ts';
 
 /** The reply to `GET keys/NAME`. Vault calls a key with all its versions a policy. */
@@ -14,7 +15,6 @@ export interface Policy {
   readonly imported_key?: boolean;
   /** Only OpenBao has this state. It lists such a key, and neither uses nor exports it. */
   readonly soft_deleted?: boolean;
-  readonly convergent_encryption?: boolean;
   readonly auto_rotate_period?: number;
   readonly supports_encryption: boolean;
   readonly latest_version: number;
@@ -137,8 +137,9 @@ export function versionsOf(policy: Policy): TransitKey[] {
       index > 0
         ? { versionOf: first, versionCreatedAt: createdAt(policy, version) }
         : { versions: { oldest, latest: policy.latest_version, createdAt: createdAt(policy, oldest) } };
-    const key = { ...kind, ...name, policy, version, declared: family };
-    if (isPublic) return { ...key, class: 'public', attributes: { wrap: true } };
+    const named = { ...kind, ...name, policy, version };
+    if (isPublic) return { ...named, declared: family, class: 'public', attributes: { wrap: true } };
+    const key = { ...named, declared: { ...family, restrictions: restrictionsOf(policy, version) } };
     // Vault shows an exportable key in plaintext to everybody with the right on `export/`.
     const attributes = { ...kind.attributes, extractable: policy.exportable, sensitive: !policy.exportable };
     if (policy.soft_deleted === true)

@@ -2,8 +2,8 @@
 import { createPublicKey } from 'node:crypto';
 import type { KeySource, KeyTarget, StoredKey, WrappedKey } from '../../adapter.ts';
 import { certificatesOf } from './chains.ts';
+import { rotationOf, staysInVault } from './key-settings.ts';
 import { isComparable, TYPES_IN_WORDS, typeOf, usesOf, WRAPPING_KEY } from './keys.ts';
-import { lossesOf, staysInVault } from './losses.ts';
 import { idOf, nameOf, temporaryName, whyUnnamable } from './names.ts';
 import { base64, hashOf, type Transit } from './transit.ts';
 
@@ -30,12 +30,10 @@ export const source: KeySource<Transit> = {
       ? `only Vault has keys of the type ${key.algorithm}; use the playbook vault-to-vault`
       : staysInVault(key);
   },
-  notes: (_transit, key) => [
-    ...(key.policy.latest_version > 1
+  notes: (_transit, { policy }) =>
+    policy.latest_version > 1
       ? ['outside Vault, each version of its key is a key of its own: NAME, NAME:v2 and so on']
-      : []),
-    ...lossesOf(key),
-  ],
+      : [],
   certificates: async (_transit, key) => certificatesOf(key),
 };
 
@@ -47,6 +45,7 @@ const whySplit = ({ declared }: StoredKey): string | null =>
 
 export const target: KeyTarget<Transit> = {
   wrappingKey: WRAPPING_KEY,
+  keptRestrictions: ['auto-rotation'],
   refusal: (_transit, key) =>
     whyUnnamable(key.label) ?? whySplit(key) ?? (typeOf(key) === undefined ? `Vault has only ${TYPES_IN_WORDS}` : null),
   storedAs: (_transit, key): StoredKey => ({
@@ -59,6 +58,7 @@ export const target: KeyTarget<Transit> = {
     transit.change(`keys/${nameOf(key.label)}/import`, {
       ...IMPORT_OPTIONS,
       ...blobOf(wrapped),
+      ...rotationOf(key.declared?.restrictions),
       type: typeOf(key),
       exportable: key.attributes.extractable === true,
     }),

@@ -13,6 +13,7 @@ import {
 } from '../../adapter.ts';
 import { type Api, errorText } from './api.ts';
 import { chainObjects } from './chains.ts';
+import { rotationOf } from './key-settings.ts';
 import { createdAt, isComparable, type Policy, type TransitKey, typeOf, versionsOf, WRAPPING_KEY } from './keys.ts';
 import type { Reply } from './messages.ts';
 import { namesFor } from './names.ts';
@@ -262,6 +263,7 @@ export class Transit implements KeyStore<TransitKey> {
     return this.change(`keys/${name}`, {
       type: typeOf(key),
       exportable: key.attributes.extractable === true,
+      ...rotationOf(key.declared?.restrictions),
       ...(key.type === 'generic-secret' ? { key_size: key.bits / 8 } : {}),
     });
   }

@@ -2,11 +2,12 @@
  * Compares the versions of a key in two Vaults. The source uses each version on public data, and the target must
  * recognise each result under the same number.
  */
+
+import { staysInVault } from './key-settings.ts';
 import { isComparable, type Policy, type TransitKey, versionsOf } from './keys.ts';
-import { staysInVault } from './losses.ts';
 import { base64, canProduce, type Transit } from './transit.ts';
 
-export interface Proofs extends Pick<Policy, 'type' | 'derived' | 'kdf'> {
+export interface Proofs extends Pick<Policy, 'type' | 'derived' | 'kdf' | 'min_encryption_version'> {
   readonly kind: 'vault-proofs';
   /** The number of the oldest version. It is 1 unless the key is trimmed. */
   readonly first: number;
@@ -38,8 +39,8 @@ export function whyHeld(first: TransitKey): string | null {
 export async function proofsOf(transit: Transit, { policy, version }: TransitKey): Promise<Proofs> {
   const proofs: string[] = [];
   for (const each of versionsOf(policy)) proofs.push(await proofOf(transit, each));
-  const { type, derived, kdf } = policy;
-  return { kind: 'vault-proofs', type, derived, kdf, first: version, proofs };
+  const { type, derived, kdf, min_encryption_version } = policy;
+  return { kind: 'vault-proofs', type, derived, kdf, min_encryption_version, first: version, proofs };
 }
 
 /**

@@ -21,8 +21,8 @@ import {
   type StoreAction,
   withDefault,
 } from '../../adapter.ts';
+import { BACKUP_AND_RESTORE, rotationOf } from './key-settings.ts';
 import { type Policy, type TransitKey, versionsOf } from './keys.ts';
-import { BACKUP_AND_RESTORE, lossesOf } from './losses.ts';
 import { nameOf, whyUnnamable } from './names.ts';
 import { blobOf, IMPORT_OPTIONS } from './transfer.ts';
 import type { Transit } from './transit.ts';
@@ -88,8 +88,7 @@ const proveVersions = action({
     )
       return [block(PUBLIC_ONLY)];
     const count = note(first.policy.latest_version === first.version ? '' : 'it moves with all its versions');
-    const notes = lossesOf(first).map(note);
-    return [salt === null ? count : { ...count, outputs: { proofs: await proofsOf(open.store, first) } }, ...notes];
+    return [salt === null ? count : { ...count, outputs: { proofs: await proofsOf(open.store, first) } }];
   },
   perform: async (open, { args }) => done({ proofs: await proofsOf(open.store, await oldestToMove(open, args.key)) }),
 });
@@ -160,6 +159,10 @@ function whyNoImport({ name, store }: Open, { first, derived, kdf }: Proofs): st
     ? `it derives with ${kdf}, but ${name} derives with ${store.importedKdf} from imported keys, so old ciphertexts would not open; ${BACKUP_AND_RESTORE}`
     : null;
 }
+
+/** True if older versions of the copy still protect new data, and those of its source do not. */
+const lacksMinimum = (copy: Policy, source: Proofs): boolean =>
+  source.min_encryption_version > Math.max(1, copy.min_encryption_version);
 
 const RENAME = 'give the key another name with the column new-label in a list of keys';
 
@@ -254,6 +257,7 @@ const importVersions = action({
     await store.change(`keys/${name}/import`, {
       ...IMPORT_OPTIONS,
       ...blobFor(open, wrapped, 1),
+      ...rotationOf(args.like.record?.restrictions),
       type,
       derived,
       exportable,
@@ -269,7 +273,11 @@ const importVersions = action({
           return failed(
             `${open.name} derives from ${name} with ${policy.kdf}, and its source with ${kdf}; ${BACKUP_AND_RESTORE}`,
           );
-        if (imported === latestOf(proofs)) return done(outputs);
+        if (imported === latestOf(proofs)) {
+          if (lacksMinimum(policy, proofs))
+            await store.change(`keys/${name}/config`, { min_encryption_version: proofs.min_encryption_version });
+          return done(outputs);
+        }
         await store.change(`keys/${name}/import_version`, blobFor(open, wrapped, imported + 1));
       }
     } catch (error) {
@@ -289,7 +297,9 @@ const importVersions = action({
     const { state } = proofs === undefined ? { state: 'other' } : await likenessOf(open.store, policy, proofs);
     if (proofs === undefined || policy.latest_version > latestOf(proofs) || !['copy', 'earlier'].includes(state))
       return ambiguous(`nothing shows that ${policy.name} has only the versions that were to arrive`);
-    return state === 'earlier' ? { state: 'unfinished', outputs } : applied(done(outputs));
+    return state === 'earlier' || lacksMinimum(policy, proofs)
+      ? { state: 'unfinished', outputs }
+      : applied(done(outputs));
   },
 });
 

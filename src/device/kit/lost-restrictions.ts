@@ -111,7 +111,11 @@ function unkept(spec: ActionSpec, args: Arguments, { keptRestrictions = [] }: Ke
   const all: Restrictions = (isKeyRef(like) && like.record?.restrictions) || {};
   return withoutRestrictions(
     spec.establishes === 'successor' ? ofSuccessor(all) : all,
-    (name) => keptRestrictions.includes(name) || ruleOf(name).isLocal === true,
+    // Only a key with several versions can keep a limit on its older ones.
+    (name) =>
+      (name === 'min-encryption-version' && spec.takesVersions === true) ||
+      keptRestrictions.includes(name) ||
+      ruleOf(name).isLocal === true,
   );
 }
 

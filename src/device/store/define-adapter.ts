@@ -137,7 +137,7 @@ export function defineAdapter<Store extends KeyStore>(definition: AdapterDefinit
               output: (result) => ({ result: resultOf(result) }),
             })),
         });
-        const open = new OpenStore(settings.name, store, await store.describe());
+        const open = new OpenStore(settings.name, store, await store.describe(), target?.keptRestrictions);
         const device = new StoreDevice(open, actions, settings, { source, keepsIds: target?.storedAs === undefined });
         return withErrors(Object.assign(device, dataKeys && holdsKeks(open, dataKeys)), translated);
       } catch (error) {

@@ -79,7 +79,7 @@ export function generatorActions<Store extends KeyStore>(
   type Open = OpenStore<Store>;
 
   /** Returns the key as the device will list it, or the reason why there can be none. */
-  function keyFor(open: Open, { locator }: KeyRef, described: Described | string): StoredKey | string {
+  function keyFor(open: Open, { locator, record }: KeyRef, described: Described | string): StoredKey | string {
     if (typeof described === 'string') return described;
     const label = labelText(locator.label);
     if (label === undefined)
@@ -89,6 +89,7 @@ export function generatorActions<Store extends KeyStore>(
       class: locator.class === 'secret' ? 'secret' : 'private',
       label,
       id: locator.id,
+      ...(record?.restrictions && { declared: { restrictions: record.restrictions } }),
     } as const;
     const refusal = generator.refusal?.(open.store, key) ?? null;
     return refusal === null

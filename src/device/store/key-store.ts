@@ -4,6 +4,7 @@
  */
 import type { EcbSample, FingerprintMethod } from '../../primitives/keys/fingerprint.ts';
 import type { KeyAttributes, KeyType, NamedCurve, Versions } from '../../primitives/keys/key-record.ts';
+import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 import type { Capabilities, Trust } from '../adapter.ts';
 
 /** No two keys of a store may have the same class, label and id. */
@@ -50,6 +51,8 @@ export interface KeyDeclarations {
   readonly versions?: Versions | undefined;
   /** Set for a generic secret that is meant for HMACs with one hash, for example `sha256`. */
   readonly hmacHash?: string | undefined;
+  /** The result of `restrictionsBy`. For a key that is to arrive, these are the restrictions of its old key. */
+  readonly restrictions?: Restrictions | undefined;
   /** Absent: the key is in none of these states. */
   readonly state?: KeyState | undefined;
   /** In ISO 8601: when a wrapping key expires, or when a scheduled deletion takes place. */

@@ -10,6 +10,7 @@ import {
   type Usage,
   usageOf,
 } from '../../primitives/keys/key-record.ts';
+import type { RestrictionName } from '../../primitives/keys/restrictions.ts';
 import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { type LastingArgsOf, object, optional } from '../../primitives/schema/shape.ts';
 import { done, note } from '../kit/action.ts';
@@ -39,6 +40,8 @@ export interface KeyTarget<Store extends KeyStore> {
   storedAs?(store: Store, key: StoredKey): StoredKey;
   /** Says how an arrived key differs from the result of one import. It then fails, and a rollback keeps it. */
   whyChanged?(store: Store, key: KeyOf<Store>): string | null;
+  /** The words of `declared.restrictions` that the device gives to each copy and successor. It loses all others. */
+  readonly keptRestrictions?: readonly RestrictionName[];
   /** Sentences for the plan about a key that will arrive. */
   notes?(store: Store, key: StoredKey): readonly string[];
   /**
@@ -120,7 +123,7 @@ function arrivingKey<Store extends KeyStore>(target: KeyTarget<Store>, store: St
     bits: record?.bits ?? payload?.bits ?? 0,
     curve: record?.curve ?? payload?.curve,
     algorithm: record?.algorithm,
-    declared: { versions: record?.versions },
+    declared: { versions: record?.versions, restrictions: record?.restrictions },
     attributes: {
       ...usageOf(payload?.usage ?? record?.attributes ?? {}),
       extractable: false,

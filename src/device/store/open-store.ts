@@ -9,6 +9,7 @@ import {
   PROBE_BLOCKS,
 } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, labelHex, labelText } from '../../primitives/keys/key-record.ts';
+import type { RestrictionName } from '../../primitives/keys/restrictions.ts';
 import { fingerprintsFor } from '../adapter.ts';
 import type { CallLimit } from './call-limit.ts';
 import { unusableStateOf } from './key-states.ts';
@@ -32,8 +33,10 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
   readonly facts: StoreFacts;
   /** The salt of the fingerprints in locators, as soon as a call has brought it. */
   salt: Uint8Array | null = null;
+  readonly keptRestrictions: readonly RestrictionName[];
 
-  constructor(name: string, store: Store, facts: StoreFacts) {
+  constructor(name: string, store: Store, facts: StoreFacts, keptRestrictions: readonly RestrictionName[] = []) {
+    this.keptRestrictions = keptRestrictions;
     this.name = name;
     this.store = store;
     this.facts = facts;
@@ -189,6 +192,7 @@ export class OpenStore<Store extends KeyStore = KeyStore> {
       ...(key.declared?.versionCreatedAt === undefined ? {} : { versionCreatedAt: key.declared.versionCreatedAt }),
       ...(key.declared?.versions === undefined ? {} : { versions: key.declared.versions }),
       ...(key.declared?.hmacHash === undefined ? {} : { hmacHash: key.declared.hmacHash }),
+      ...(key.declared?.restrictions === undefined ? {} : { restrictions: key.declared.restrictions }),
       kcv: null,
       attributes,
       exportable: reason === null,

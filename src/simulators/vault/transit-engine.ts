@@ -16,6 +16,8 @@ export interface EngineKey {
   readonly exportable: boolean;
   readonly isImported?: boolean;
   readonly isDeletable?: boolean;
+  /** In seconds. The engine only stores this setting, and never rotates a key by itself. */
+  readonly rotationPeriod?: number;
   /** In base64: the bytes of a secret, PKCS#8, or the SPKI of a key without its private part. */
   readonly versions: readonly string[];
   readonly isPublic?: boolean;
@@ -65,6 +67,12 @@ const NAME = '(\\w(?:[\\w.-]*\\w)?)';
 const ROUTE = new RegExp(`^transit/([a-z_-]+)(?:/${NAME}?)?(?:/${NAME})?(?:/(\\d+))?$`);
 /** The real key has 4096 bits, which would take seconds to generate for each simulated device. */
 const WRAPPING_BITS = 2048;
+
+function rotationIn({ auto_rotate_period: seconds = 0 }: Body): Pick<EngineKey, 'rotationPeriod'> {
+  if (seconds !== 0 && !(Number(seconds) >= 3600))
+    refuse(400, 'auto rotate period must be 0 to disable or at least an hour');
+  return seconds === 0 ? {} : { rotationPeriod: Number(seconds) };
+}
 
 const bytesOf = (text: unknown): Buffer => Buffer.from(String(text ?? ''), 'base64');
 const isSecret = (type: string): boolean => type === 'hmac' || type in AES_BYTES;
@@ -165,11 +173,15 @@ export class TransitEngine {
   }
 
   /** Like Vault, this keeps an existing key without an error. */
-  create(name: string, { type = 'aes256-gcm96', exportable, key_size: size }: Body): undefined {
+  create(name: string, body: Body): undefined {
+    const { type = 'aes256-gcm96', exportable, key_size: size } = body;
     if (!TYPES.includes(String(type))) refuse(400, `unknown key type ${type}`);
     if (type === 'hmac' && !(Number(size) >= 32 && Number(size) <= 512)) refuse(400, `invalid key_size ${size}`);
     const versions = [generate(String(type), Number(size)).toString('base64')];
-    this.update(name, (key) => key ?? { type: String(type), exportable: exportable === true, versions });
+    this.update(
+      name,
+      (key) => key ?? { type: String(type), exportable: exportable === true, versions, ...rotationIn(body) },
+    );
   }
 
   close(): void {
@@ -250,6 +262,7 @@ export class TransitEngine {
     return {
       ...{ name, type, exportable, derived: false, supports_encryption: type in AES_BYTES || type.startsWith('rsa') },
       ...{
+        auto_rotate_period: key.rotationPeriod ?? 0,
         imported_key: key.isImported === true,
         latest_version: versions.length,
         min_available_version: 0,
@@ -265,7 +278,7 @@ export class TransitEngine {
   #imported(body: Body): EngineKey {
     const type = String(body.type);
     if (!TYPES.includes(type)) refuse(400, `unknown key type: ${type}`);
-    const key = { type, exportable: body.exportable === true, isImported: true };
+    const key = { type, exportable: body.exportable === true, isImported: true, ...rotationIn(body) };
     if (typeof body.public_key !== 'string') return { ...key, versions: [this.#unwrap(type, body)] };
     const spki = crypto.createPublicKey(body.public_key).export({ type: 'spki', format: 'der' });
     return { ...key, isPublic: true, versions: [spki.toString('base64')] };
