@@ -13,8 +13,8 @@
 #   - The copy was an opaque object without exportable-under-wrap, so it could not be backed up.
 #   - The key was tested only by creating a volume. This playbook tests it with a grant and a data key, as EBS does.
 #
-#   keyferry plan playbooks/external-cmk.yaml -d playbooks/devices.yubihsm.yaml
-#   keyferry run  playbooks/external-cmk.yaml -d playbooks/devices.yubihsm.yaml --allow-plaintext
+#   keyferry plan playbooks/external-cmk.yaml -d playbooks/devices.yubihsm.yaml -i domains=1
+#   keyferry run  playbooks/external-cmk.yaml -d playbooks/devices.yubihsm.yaml -i domains=1 --allow-plaintext
 keyferry: 1
 playbook: external-cmk
 title: Make a KMS key from a YubiHSM's random bytes, escrowed there; IN PLAINTEXT through this computer
@@ -24,6 +24,7 @@ devices:
 
 inputs:
   label: { type: string, default: aws-cmk, description: label of the escrowed key on the YubiHSM and of the KMS key }
+  domains: { type: string, default: "", description: "the domains of the escrowed key, such as 1,3; empty: the only domain of the login" }
   alias: { type: string, default: alias/aws-cmk, description: alias of the KMS key }
   replace_alias: { type: boolean, default: false, description: allows the alias to be taken from another KMS key }
   description: { type: string, default: EBS volumes; material escrowed on a YubiHSM, description: description of the KMS key }
@@ -48,7 +49,7 @@ prepare:
   - id: escrow
     do: token.put-symmetric-key
     exposes: plaintext
-    with: { material: "${{ steps.random.material }}", label: "${{ inputs.label }}", attributes: { extractable: true } }
+    with: { material: "${{ steps.random.material }}", label: "${{ inputs.label }}", domains: "${{ inputs.domains }}", attributes: { extractable: true } }
 
   # Creates an empty KMS key.
   - id: kms_key

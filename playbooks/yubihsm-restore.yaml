@@ -14,6 +14,7 @@ devices:
 inputs:
   files: { type: path, description: "the files with one object each; the file name may contain * and ?" }
   wrap_key: { type: secret, description: "the wrap key that they were wrapped under, 64 hex digits (also 48 or 32)" }
+  allow_lost: { type: string, default: "", description: "with the word domains, the objects may lose each domain that the login lacks" }
 
 items:
   files: "${{ inputs.files }}"
@@ -33,7 +34,11 @@ each:
   # The file contains id, label and rights of the object. If anything in it was changed, the device refuses it.
   - do: spare.import-wrapped
     # With the name, the plan reports objects that exist already.
-    with: { wrapped-key: "${{ steps.blob.data }}", unwrapping-key: "${{ steps.wrapper.key }}", name: "${{ item.name }}" }
+    with:
+      wrapped-key: "${{ steps.blob.data }}"
+      unwrapping-key: "${{ steps.wrapper.key }}"
+      name: "${{ item.name }}"
+      allow-lost: "${{ inputs.allow_lost }}"
 
 finally:
   - do: spare.delete-key

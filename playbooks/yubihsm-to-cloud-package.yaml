@@ -24,6 +24,7 @@ inputs:
   signature: { type: string, enum: [pss, pkcs1], default: pss, description: "the padding of signatures with RSA keys in Google Cloud, which nobody can change after the import. Other services do not fix it" }
   raw_aes: { type: string, enum: [none, gcm, cbc, ctr], default: none, description: "imports AES keys into Google Cloud for raw encryption in this mode, which nobody can change later. With none, AES-256 keys cannot decrypt old data there" }
   allow_rotation: { type: boolean, default: true, description: "whether Vault or OpenBao may rotate the keys, which nobody can change after the import" }
+  allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as purpose" }
 
 keys:
   from: token
@@ -64,6 +65,7 @@ each:
       signature-padding: "${{ inputs.signature }}"
       raw-aes: "${{ inputs.raw_aes }}"
       allow-rotation: "${{ inputs.allow_rotation }}"
+      allow-lost: "${{ inputs.allow_lost }}"
 
 finally:
   - do: token.delete-key

@@ -36,6 +36,7 @@ inputs:
     type: string
     default: keep
     description: "when KMS deletes the material: 90d, 12h, a date with time zone, or never; keep: new keys never expire, and others keep their expiry"
+  allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as purpose" }
 
 keys:
   from: token
@@ -84,6 +85,7 @@ each:
     with:
       key: "${{ steps.kms_key.key }}"
       like: "${{ key }}"
+      allow-lost: "${{ inputs.allow_lost }}"
       wrapped-key: "${{ steps.wrapped.data }}"
       parameters: "${{ steps.parameters.parameters }}"
       expires: "${{ inputs.expires }}"

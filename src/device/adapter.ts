@@ -148,6 +148,7 @@ export interface Finding {
    * mechanism, but neither a test nor a trial could show what it does. missing-folder: a folder for new files does not
    * exist. refused-type: the target takes no key of this type. lacks-subject: nothing says whom a CSR is for.
    * lacks-usage and lacks-hash: the new key can have only one usage or HMAC hash, and nobody has chosen it.
+   * lacks-domains: nobody has chosen among the domains of a YubiHSM.
    * lost-restrictions: the key could move if the operator accepted a loss with allow-lost. unusable-key: the device
    * refuses every use of the key.
    * For `note`. no-pair-proof: the new private key would neither show nor prove its public key.
@@ -161,6 +162,7 @@ export interface Finding {
     | 'lacks-subject'
     | 'lacks-usage'
     | 'lacks-hash'
+    | 'lacks-domains'
     | 'lost-restrictions'
     | 'shared-iv'
     | 'unusable-key'

@@ -9,6 +9,8 @@ export interface OtherObject {
   /** In hex. A data object has its application as its id. */
   readonly id: string;
   readonly label: string;
+  /** Hex. Set if applications know a certificate through PKCS#11 by another label. See keys/meta-object.ts. */
+  readonly pkcs11Label?: string;
   /** Names the object for people. */
   readonly name: string;
   /** The SHA-256 of the content, in hex, or null if it was not read. The salt comes before possible secrets. */
@@ -27,6 +29,8 @@ export interface OtherObject {
   readonly parts?: readonly string[];
   /** For `hidden`: the device has failed to list the objects of this kind. There may be any number of them. */
   readonly unlisted?: ObjectClass | 'other';
+  /** Set for an object that only marks another one as trusted: the word in `allow_lost` that lets it go. */
+  readonly loss?: 'trusted';
   /** Says why the object has no digest, if the device does not simply hide its content. */
   readonly problem?: string;
 }

@@ -137,6 +137,12 @@ export class DeviceIndex {
     return digest !== null && (await this.#storedCertificates()).digests.has(digest);
   }
 
+  /** Returns the labels under which applications find this certificate here. */
+  async labelsOf({ digest, publicKey }: OtherObject): Promise<readonly string[]> {
+    const stored = (await this.#storedCertificates()).byPublicKey.get(publicKey) ?? [];
+    return stored.filter((each) => each.digest === digest).map(({ label, pkcs11Label }) => pkcs11Label ?? label);
+  }
+
   /** Returns the certificates that have the public key of this private key. */
   async certificatesWithKeyOf(key: Locator): Promise<readonly OtherObject[]> {
     const { byPublicKey } = await this.#storedCertificates();

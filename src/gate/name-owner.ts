@@ -101,43 +101,49 @@ async function unexpectedLabel(
   return label === chosenName(ledger, record).label ? undefined : (labelText(label) ?? label);
 }
 
-/**
- * Returns the name in the meta object of the old key, if its copy or successor on a PKCS#11 device lacks it. Earlier
- * releases and other tools give it the native name. The parts that a list has chosen count instead.
- */
-function missedApplicationName(
-  { ledger }: GateContext,
-  { record }: OldKey,
-  copyName: Name,
-): Pick<Locator, 'label' | 'id'> | undefined {
-  const { locator, pkcs11Name } = record;
-  if (pkcs11Name === undefined || pkcs11Name.isUnreadable || copyName.id === undefined) return undefined;
-  const [listed] = ledger.choicesOf(locator.serial).flatMap((choices) => choices.newNameOf(namedKey(record)) ?? []);
-  const known = renamed({ kind: 'key', device: '', locator, newName: applicationName(record, undefined) }).locator;
-  const lacks = (part: 'label' | 'id'): boolean => listed?.[part] === undefined && copyName[part] !== known[part];
-  return lacks('label') || lacks('id') ? known : undefined;
-}
-
 const textOf = (label: string): string => labelText(label) ?? label;
+
+/**
+ * Says which name from a meta object the new key or its certificate lacks, or returns undefined. The parts that a list
+ * has chosen count instead. Key services have names of their own.
+ */
+export async function missedApplicationName(
+  context: GateContext,
+  { record, bound }: OldKey,
+  copy: CopyDescription,
+): Promise<string | undefined> {
+  if (record.rights === undefined) return undefined;
+  const { locator, pkcs11Name: wanted = {} } = record;
+  const [name, state] = [valueIn(await copy.name()), valueIn(await copy.uses())];
+  if (name === undefined || (name.id === undefined && state?.rights === undefined)) return undefined;
+  const choices = context.ledger.choicesOf(locator.serial);
+  const [listed] = choices.flatMap((each) => each.newNameOf(namedKey(record)) ?? []);
+  const present = { ...name, ...state?.pkcs11Name };
+  const known = renamed({ kind: 'key', device: '', locator, newName: applicationName(record, undefined) }).locator;
+  const lacks = (part: 'label' | 'id'): boolean =>
+    wanted[part] !== undefined &&
+    listed?.[part] === undefined &&
+    present[part] !== known[part] &&
+    present[part] !== wanted[part];
+  if (lacks('label') || lacks('id'))
+    return `applications know it through PKCS#11 as "${textOf(known.label)}" with id ${known.id}, but the new key ${copy.place} lacks that name`;
+
+  if (listed?.label !== undefined || copy.witness !== 'device') return undefined;
+  for (const certificate of await context.indexOf(bound.role).certificatesOf(locator)) {
+    const { pkcs11Label: label } = certificate;
+    const labels = label === undefined ? [] : await context.indexOf(copy.holder.role).labelsOf(certificate);
+    if (label !== undefined && labels.length > 0 && !labels.includes(label))
+      return `applications know its certificate through PKCS#11 as "${textOf(label)}", but the one ${copy.place} lacks that label`;
+  }
+  return undefined;
+}
 
 /** Returns what the verdict must say about the name of a copy or successor. */
 export async function renamingOf(
   context: GateContext,
   old: OldKey,
   copy: CopyDescription,
-): Promise<Pick<Met, 'renamed' | 'warnings'>> {
-  const key = shownName(old.record);
+): Promise<Pick<Met, 'renamed'>> {
   const label = await unexpectedLabel(context, old, copy);
-  const changed = label === undefined ? undefined : { key, label };
-  const name = old.record.pkcs11Name && valueIn(await copy.name());
-  const missed = name && missedApplicationName(context, old, name);
-  if (name === undefined || missed === undefined) return { renamed: changed };
-
-  const [known, present] = [textOf(missed.label), textOf(name.label)];
-  const fact = `applications know the key "${key}" through PKCS#11 as "${known}" with id ${missed.id}`;
-  const difference = `the new key ${copy.place} is "${present}" with id ${name.id}`;
-  return {
-    renamed: known === present ? changed : { key: known, label: present },
-    warnings: [`${fact}, but ${difference}; rename it with the tool of the device, or change the applications`],
-  };
+  return { renamed: label === undefined ? undefined : { key: shownName(old.record), label } };
 }

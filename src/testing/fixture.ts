@@ -120,7 +120,9 @@ export class Fixture {
 
   /** Returns a call with those of the offered arguments that the action declares. */
   call(spec: ActionSpec, offered: Outputs): ActionCall {
-    const args: Record<string, unknown> = {};
+    // A YubiHSM asks for the domains of a copy, and the keys of the suite protect nothing.
+    const hasDomains = spec.establishes === 'copy' && 'domains' in spec.input.fields;
+    const args: Record<string, unknown> = hasDomains ? { domains: 'all' } : {};
     for (const [name, field] of Object.entries(spec.input.fields)) {
       if (offered[name] !== undefined) args[name] = offered[name];
       else if (field.required === true) skip(`The suite has no value for the argument ${name} of ${spec.name}.`);

@@ -164,7 +164,7 @@ export function hsmDetails(name: string, factory: () => Promise<KeyDevice>, expe
       const [findings] = await device.preview('unwrap-key', [{ like: known, label: 'elsewhere' }], SALT);
       expect(findings?.[0]?.level).toBe('duplicate');
       const [strange] = await device.preview('unwrap-key', [{ like: known, id: '0099' }], null);
-      expect(strange).toEqual([]);
+      expect(strange?.filter(({ cause }) => cause !== 'lacks-domains')).toEqual([]);
     });
 
     it('reconciles a create call that took effect, and one that did not', async () => {

@@ -44,9 +44,9 @@ import {
   makeChallenge,
   spkiOf,
 } from './objects/fingerprints.ts';
-import { type HsmObject, kindOf, labelHexOf, locatorOf, recordOf } from './objects/key-model.ts';
+import { type HsmObject, isKeyObject, kindOf, labelHexOf, locatorOf, recordOf } from './objects/key-model.ts';
 import { locate, refOf } from './objects/locate.ts';
-import { forgetMetaObjects, metaObjectMarker } from './objects/meta-objects.ts';
+import { forgetMetaObjects, metaObjectMarker, nameReader } from './objects/meta-objects.ts';
 import { logProblem } from './objects/request-checks.ts';
 import { LogWatch } from './objects/usage-log.ts';
 import { routesOn } from './objects/wrap-routes.ts';
@@ -191,7 +191,9 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
   async read(key: KeyRef, options: { readonly kcv?: boolean } = {}): Promise<KeyRecord> {
     const object = await this.#locate(key);
     const kcv = options.kcv === false ? null : await checkValue(this.#hsm, object);
-    return recordOf(this.#hsm.serial, object, { kcv });
+    const pkcs11Name =
+      object.isHalf || !isKeyObject(object.info.type) ? undefined : (await nameReader(this.#hsm))(object.info);
+    return { ...recordOf(this.#hsm.serial, object, { kcv }), ...(pkcs11Name && { pkcs11Name }) };
   }
 
   async repeatedKeys(salt: Uint8Array): Promise<readonly (readonly Locator[])[]> {

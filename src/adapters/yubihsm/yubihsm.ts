@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { actionsOver } from '../../device/kit/action.ts';
 import type { ErrorCode } from '../../primitives/errors/codes.ts';
 import { afterChange, type ErrorDetails, KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { RestrictionName } from '../../primitives/keys/restrictions.ts';
 import type { LogEntry } from './commands/audit-log.ts';
 import type { Command } from './commands/command.ts';
 import {
@@ -57,6 +58,15 @@ export class YubiHsm {
   readonly serial: string;
   readonly firmware: string;
   readonly authority: Authority;
+  /** objects/inheritance.ts names the loss of these. */
+  readonly keptRestrictions: readonly RestrictionName[] = [
+    'purpose',
+    'oaep-only',
+    'delegation',
+    'domains',
+    'capabilities',
+    'unknown-properties',
+  ];
   readonly #options: YubiHsmOptions;
   readonly #algorithms: ReadonlySet<number>;
   /**

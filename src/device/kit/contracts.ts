@@ -175,6 +175,7 @@ const withOptions = (spec: ActionSpec, fields: ObjectShape['fields']): ActionSpe
 export const HINTS: Readonly<Record<string, readonly string[]>> = {
   'import-public-key': ['like'],
   'wrap-key': ['strict'],
+  'unwrap-key': ['domains'],
   'wrap-secret-key': ['public-key'],
   'require-successor': ['certificates'],
 };
@@ -186,7 +187,10 @@ const contract = (name: ContractName, summary: string, specs: readonly ActionSpe
   actions: Object.fromEntries(specs.map((spec) => [spec.name, spec])),
 });
 
+const DOMAINS = optional({ kind: 'string', description: 'Only a YubiHSM: the domains of the new key' });
+
 const SUCCESSOR_OPTIONS = {
+  domains: DOMAINS,
   'allow-undeletable': optional({ kind: 'boolean', description: 'Only PKCS#11: replace keys that nobody can delete' }),
   administrators: optional({ kind: 'string', description: 'Only AWS KMS: ARNs that may administer the key' }),
   users: optional({ kind: 'string', description: 'Only AWS KMS: ARNs that may use the key' }),
@@ -236,6 +240,7 @@ export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
       { ...UNWRAP_KEY, effect: 'create', input: UNWRAP_INPUT },
       {
         keep: optional({ kind: 'string', description: 'Only PKCS#11: attributes that keep the value of the source' }),
+        domains: DOMAINS,
         'allow-undeletable': optional({
           kind: 'boolean',
           description: 'Only PKCS#11: copy keys that nobody can delete',

@@ -11,7 +11,7 @@ export const WITH_SHARING = { kcv: false, sharing: true };
 const PKCS1_MECHANISMS: readonly string[] = ['0x1', '0x3'];
 
 /** Adds the properties that a new key has by other means than the old key may have them. */
-export function restrictionsOn({ rsaPaddings }: DeviceConventions, record: KeyRecord): Restrictions {
+export function restrictionsOn({ isToken, rsaPaddings }: DeviceConventions, record: KeyRecord): Restrictions {
   const { type, attributes, restrictions = {} } = record;
   const mechanisms = restrictions['allowed-mechanisms'];
   const refusesPkcs1 =
@@ -21,6 +21,7 @@ export function restrictionsOn({ rsaPaddings }: DeviceConventions, record: KeyRe
   return {
     ...restrictions,
     ...(type === 'rsa' && refusesPkcs1 && { 'oaep-only': 'true' }),
+    ...(!isToken && record.rights === undefined && { delegation: 'true' }),
     ...(isReadable(attributes) && { readable: 'true' }),
   };
 }

@@ -6,6 +6,7 @@
  * | the key, or it has the name that somebody has chosen | met |
  * | nothing, because one of the two keys was renamed | met, and the verdict shows the present name |
  * | nothing, and the material is there under the name of another old key | open until it has a copy of its own |
+ * | nothing, because the name is in a meta object of the old YubiHSM | open until the new key has that name |
  * | another key, alone or beside the copy | open until the name is corrected |
  *
  * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an equal id,
@@ -17,7 +18,7 @@ import { type Answer, met, notConcerned, type Open, open } from '../answers.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, type Rival, valueIn } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
-import { otherOwnerOf } from '../name-owner.ts';
+import { missedApplicationName, otherOwnerOf } from '../name-owner.ts';
 
 const SOUGHT = { fact: 'which keys the label of a copy finds', finding: 'taken-name' } as const;
 const CONSENT = `if its applications search by id, add ${NAME_LOSS} to the input allow_lost`;
@@ -31,6 +32,14 @@ export async function names(key: KeyAtRisk): Promise<Answer> {
   if (other?.by === 'label-and-id') return sharedName(copy);
   const nameless = await underOtherName(key, copy);
   if (nameless !== undefined) return nameless;
+  const missed = await missedApplicationName(key.context, key.old, copy);
+  if (missed !== undefined)
+    return search.allowedLosses?.includes(NAME_LOSS)
+      ? met(stays.consent([NAME_LOSS]))
+      : open(
+          'other-name',
+          `${missed}; set it there through PKCS#11${copy.afterChange}, or if no application needs it, add ${NAME_LOSS} to the input allow_lost`,
+        );
   if (rival.state === 'cannot-have') return notConcerned('no-token-name');
   if (other === null) return met(stays.shownBy(copy, 'no key from elsewhere with the same name'));
   if (search.allowedLosses?.includes(NAME_LOSS)) return met(stays.consent([NAME_LOSS]));

@@ -18,6 +18,7 @@ import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } 
 const CHOICES = [
   ['lacks-usage', 'usage'],
   ['lacks-hash', 'hash'],
+  ['lacks-domains', 'domains'],
   ['lacks-subject', 'subject'],
 ] as const;
 const INPUTS = [

@@ -23,7 +23,7 @@ export const sharedIvTasks = (words: readonly string[]): readonly Task[] =>
   words.length === 0 ? [] : [newTask('shared-iv', { count: words.length, values: [...new Set(words)] })];
 
 export interface BlockedKey {
-  readonly input: 'subject' | 'usage' | 'hash' | 'lost-certificates' | 'lost-restrictions';
+  readonly input: 'subject' | 'usage' | 'hash' | 'domains' | 'lost-certificates' | 'lost-restrictions';
   /** The values of the input that would lift the block. */
   readonly values: readonly string[];
   readonly object: TaskObject;

@@ -85,6 +85,10 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
     case 'hash':
     case 'guessed-hash':
       return USUAL_HASHES.map((value) => ({ section: 'inputs', name: 'hmac_hash', value, isChoice: true }));
+    case 'domains':
+      return [
+        { section: 'inputs', name: 'domains', value: '"1"', isChoice: true, comment: 'or several, such as "1,3"' },
+      ];
     case 'lost-certificates':
       return [{ section: 'inputs', name: 'without_certificates', value: 'true', isChoice: true }];
     case 'lost-restrictions':

@@ -54,6 +54,9 @@ export function needInWords(task: Task, { from, to }: Record<'from' | 'to', { re
   }
 }
 
+const KEEP_READABLE =
+  ' To keep values readable on a PKCS#11 device, set keep: sensitive and extractable: true instead.';
+
 type Words = (task: Task, migration: FollowedMigration) => string;
 
 const WORDS: Readonly<Record<TaskKind, Words>> = {
@@ -65,10 +68,12 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. The column kms-usage of a list of keys chooses it for each key. You must then accept the loss of the other uses with allow_lost.`,
   hash: (task) =>
     `Name the hash that the applications use with ${which(task, 'HMAC key')} in ${HASH_SETTINGS}. A KMS key has one hash for ever.`,
+  domains: (task) =>
+    `Name the YubiHSM domains of ${which(task, 'key')} in the input domains. Every application in these domains can use the new keys, and nobody can change that later.`,
   'lost-certificates': (task, migration) =>
     `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in "${here(migration.choices.certificates)}" instead, set without_certificates.`,
   'lost-restrictions': (task, migration) =>
-    `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.`,
+    `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.${task.values.includes('readable') ? KEEP_READABLE : ''}`,
   'other-hash': (task, { to }) =>
     `On "${to.name}", the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
   'not-prepared-key': (task, { to }) =>

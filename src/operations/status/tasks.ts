@@ -27,6 +27,7 @@ const KINDS = {
   subject: { who: 'operator', wait: 'decision' },
   usage: { who: 'owners', wait: 'decision' },
   hash: { who: 'owners', wait: 'decision' },
+  domains: { who: 'owners', wait: 'decision' },
   'lost-certificates': { who: 'owners', wait: 'decision' },
   'lost-restrictions': { who: 'owners', wait: 'decision' },
   'other-hash': { who: 'operator', wait: 'decision' },

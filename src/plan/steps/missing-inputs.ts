@@ -2,7 +2,8 @@
 import type { Playbook } from '../../playbook/model.ts';
 
 /** The advice may also be to run to-hsm, which has all these inputs. */
-const ADVISED_INPUT = /(?<!to-hsm )-i (extractable|keep|allow_lost|allow_undeletable|allow_disabled)=([\w,-]*\w)/g;
+const ADVISED_INPUT =
+  /(?<!to-hsm )-i (extractable|keep|allow_lost|allow_undeletable|allow_disabled|domains)=([\w,-]*\w)/g;
 
 /** Replaces each input that the playbook does not declare with the argument for which it stands. */
 export function withoutMissingInputs(advice: string, { inputs, file }: Playbook): string {

@@ -1,6 +1,6 @@
 /**
  * Applications may know a key through PKCS#11 by another name than its own; see keys/meta-object.ts. Its new copy or
- * successor on a PKCS#11 device gets that name. For every other new key, the plan says that the name stays behind.
+ * successor on a PKCS#11 device gets that name. For a key in a service, the plan says that the name stays behind.
  */
 import { isKind } from '../../device/adapter.ts';
 import { applicationName } from '../../primitives/keys/application-name.ts';
@@ -36,6 +36,8 @@ export function withApplicationNames(
     if (source.kind !== 'key' || source.record.pkcs11Name === undefined) return candidate;
     const { record } = source;
     if (record.pkcs11Name?.isUnreadable) return { ...candidate, note: UNREADABLE };
+    // The action writes a meta object there, and says so itself.
+    if (isKind(target.settings, 'yubihsm')) return candidate;
     const known = `applications know it through PKCS#11 as ${nameInWords(record)}`;
     if (!isNaming) return { ...candidate, note: `${known}, and it does not get that name on ${target.settings.name}` };
     const arrival = gate?.ledger

@@ -36,6 +36,8 @@ interface Rule {
   readonly isLocal?: true;
   /** True if the property belongs to the material, so that no successor needs it. */
   readonly isOfMaterial?: true;
+  /** True if the property limits how a key wraps other keys of its device, which no key of a service can do. */
+  readonly isOfWrapping?: true;
 }
 
 const RULES = {
@@ -47,10 +49,12 @@ const RULES = {
   'min-encryption-version': { meaning: 'older versions of the key protect no new data', isOfMaterial: true },
   readable: { ability: 'a value that applications can read', isAsked: true, isOfMaterial: true },
   domains: { ability: 'a domain of the old key', isList: true, isLocal: true },
-  capabilities: { ability: 'a capability of the old key', isList: true },
+  capabilities: { ability: 'a capability of the old key', isList: true, isLocal: true },
+  delegation: { meaning: 'the key wraps only keys with certain capabilities', isOfWrapping: true },
   hmac: { ability: 'the separate HMAC key that Vault uses for hmac/NAME', isOfMaterial: true },
   convergent: { ability: 'convergent encryption' },
   'auto-rotation': { ability: 'automatic rotation' },
+  trusted: { ability: 'the mark CKA_TRUSTED, which only a security officer can set' },
   'unknown-properties': { ability: 'a property that keyferry does not know', isList: true },
 } as const satisfies Readonly<Record<string, Rule>>;
 

@@ -48,6 +48,10 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     text: 'Another key has the label of the copy or successor, or of its public key, or the alias has been moved. Rename the other key, or move the alias back.',
     page: NAMES,
   },
+  'other-name': {
+    text: 'A meta object of the old YubiHSM has a name that the new key or its certificate lacks. Set it through PKCS#11, or add `name` to the input `allow_lost`.',
+    page: 'docs/2-move/yubihsm.md#keys-that-were-made-through-pkcs11',
+  },
   'lost-name': {
     text: 'The old device has this material under several names. Run `keyferry migrate`, which gives each name a copy.',
     page: NAMES,

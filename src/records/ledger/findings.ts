@@ -50,6 +50,7 @@ const TABLE = {
   'other-key': { ...FAULT, words: 'ANOTHER KEY with this name on NEW', refutes: true, task: 'decision' },
   'shared-name': { ...FAULT, words: 'on NEW, but ANOTHER KEY there has the same label and id', task: 'decision' },
   'taken-name': { ...FAULT, words: 'on NEW, but its name finds ANOTHER KEY there', advice: 'none', task: 'decision' },
+  'other-name': { ...FAULT, words: 'on NEW, but without its PKCS#11 name', advice: 'none', task: 'decision' },
   'lost-name': {
     ...PENDING,
     words: 'on NEW, but only under the name of another key',

@@ -7,7 +7,8 @@ import {
   RSA_ALGORITHM,
   WRAP_ALGORITHM,
 } from '../../adapters/yubihsm/objects/key-model.ts';
-import { capabilitiesFor, KEY_CAPABILITIES } from '../../adapters/yubihsm/objects/rights.ts';
+import { KEY_CAPABILITIES } from '../../adapters/yubihsm/objects/properties.ts';
+import { capabilitiesFor } from '../../adapters/yubihsm/objects/rights.ts';
 import { type CapabilityName, capabilityMask } from '../../adapters/yubihsm/wire/capabilities.ts';
 import { objectIdOf } from '../../adapters/yubihsm/wire/object-names.ts';
 import { ALL_DOMAINS, isObjectTypeName, OBJECT_TYPE, ORIGIN } from '../../adapters/yubihsm/wire/objects.ts';

@@ -119,11 +119,11 @@ async function placesOn(token: Token, keyId: string, places: readonly string[]):
   });
 }
 
-/** The certificates of a key take its new name too. */
-const withNewName = ({ id, ...certificate }: Certificate, { newName, locator }: KeyRef): Certificate => ({
+/** The certificates of a key take its new name too. The label by which applications know the key is not new. */
+const withNewName = ({ id, ...certificate }: Certificate, { newName, locator, record }: KeyRef): Certificate => ({
   ...certificate,
   ...(id === undefined || newName?.id !== undefined ? {} : { id }),
-  ...(newName?.label === undefined ? {} : { label: locator.label }),
+  ...(newName?.label === undefined || locator.label === record?.pkcs11Name?.label ? {} : { label: locator.label }),
 });
 
 /** An issuer counts as present under any id. */

@@ -20,6 +20,14 @@ export const domains = optional({
   description: 'Domains of the new object, for example "1,3", or all. Default: the domains of the authentication key',
 });
 
+/** For copies, successors and imports. An input that nobody has set is empty. */
+export const keyDomains = optional({
+  kind: 'string',
+  pattern: `^$|${DOMAINS.pattern}`,
+  description:
+    'Domains of the new key, for example "1,3", or all that the login has. Default: those of the old key, or the only one of the login',
+});
+
 const CAPABILITIES = { kind: 'list', of: { kind: 'enum', values: CAPABILITY_NAMES } } as const;
 export const capabilities = optional({
   ...CAPABILITIES,

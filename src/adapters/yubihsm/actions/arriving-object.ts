@@ -7,13 +7,14 @@ import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { type KeyRef, keyAttributes, labelHex } from '../../../primitives/keys/key-record.ts';
 import { CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
+import { inheritedDomains } from '../objects/inheritance.ts';
 import { AES_ALGORITHM, algorithmOfCurve, CURVE_ALGORITHM, RSA_ALGORITHM } from '../objects/key-model.ts';
 import type { ObjectRequest } from '../objects/request-checks.ts';
-import { capabilitiesFor, type ObjectRights, rightsFromText } from '../objects/rights.ts';
+import { capabilitiesFor, inheritedCapabilities, rightsFromText } from '../objects/rights.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { objectIdOf } from '../wire/object-names.ts';
-import { domainsMask, OBJECT_TYPE } from '../wire/objects.ts';
+import { OBJECT_TYPE } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 import { maskOf } from './arguments.ts';
 
@@ -42,13 +43,11 @@ export interface ArrivingObject extends Omit<ObjectRequest, 'algorithm' | 'capab
 export function arrivingObject(hsm: YubiHsm, args: ArrivingArguments): ArrivingObject {
   const { locator } = args.like;
   const rights = rightsFor(args);
-  // Domains of another YubiHSM count only if this session belongs to them.
-  const common = (rights?.domains ?? 0) & hsm.authority.domains;
   return {
     type: objectTypeFor(locator),
     algorithm: algorithmFor(args),
     label: args.label === undefined ? locator.label : labelHex(args.label),
-    domains: domainsMask(args.domains ?? '') ?? (common === 0 ? hsm.authority.domains : common),
+    domains: inheritedDomains(hsm, args, args['wrapped-key']?.payload?.rights),
     capabilities: rights?.capabilities ?? null,
     id: objectIdOf(args.id ?? (args['new-id'] === true ? '' : locator.id)),
     missingUses: rights?.missingUses ?? [],
@@ -92,7 +91,7 @@ function unnamedCurve(bits: number): number | null {
   return bits === 521 ? CURVE_ALGORITHM['P-521'] : null;
 }
 
-interface ArrivingRights extends Partial<Pick<ObjectRights, 'domains'>> {
+interface ArrivingRights {
   readonly capabilities: bigint;
   readonly missingUses: readonly string[];
 }
@@ -108,17 +107,13 @@ function rightsFor(args: ArrivingArguments): ArrivingRights | null {
   // A plan has no wrapped key yet.
   const native = rightsFromText(payload === undefined ? args.like.record?.rights : payload?.rights);
   const requested = maskOf(args.capabilities);
-  if (requested !== undefined) {
-    return { capabilities: requested | exportable, domains: native?.domains, missingUses: [] };
-  }
-  const hasRequest = Object.keys(requestedUsage).length > 0;
-  // Rights from another YubiHSM are exact, so they are copied unless the playbook changes the usage.
-  if (native !== undefined && !hasRequest) {
-    const capabilities = (native.capabilities & ~EXPORTABLE) | exportable;
-    return { capabilities, domains: native.domains, missingUses: [] };
-  }
+  if (requested !== undefined) return { capabilities: requested | exportable, missingUses: [] };
   const usage = payload?.usage ?? args.like.record?.attributes;
-  if (usage === undefined && !hasRequest) return null;
-  const translated = capabilitiesFor(args.like.locator.type, { ...usage, ...requestedUsage, extractable });
-  return { capabilities: translated.capabilities, domains: native?.domains, missingUses: translated.lacking };
+  if (usage === undefined && Object.keys(requestedUsage).length === 0) return null;
+  const [{ type }, wanted] = [args.like.locator, { ...usage, ...requestedUsage, extractable }];
+  const { capabilities, lacking } = capabilitiesFor(type, wanted);
+  return {
+    capabilities: native ? inheritedCapabilities(type, native.capabilities, usage ?? {}, wanted) : capabilities,
+    missingUses: lacking,
+  };
 }

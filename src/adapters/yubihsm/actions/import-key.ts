@@ -9,7 +9,7 @@ import { blocks, done, type Source, withName } from '../../../device/kit/action.
 import { artifact, extractable, optionalKey } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../device/kit/create-object.ts';
-import { allowLost } from '../../../device/kit/lost-restrictions.ts';
+import { allowLost, differencesWithout } from '../../../device/kit/lost-restrictions.ts';
 import { lengthProblem } from '../../../primitives/keys/check-clear-key.ts';
 import {
   type ClearKey,
@@ -25,8 +25,10 @@ import { putSymmetricKey as putCommand } from '../commands/keys.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';
 import { blockMethods, fingerprintKey } from '../objects/fingerprints.ts';
+import { inheritanceFindings, inheritedDomains, lostAbilities, requireDomains } from '../objects/inheritance.ts';
 import { AES_ALGORITHM, objectInWords } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';
+import { inheritedName, inheritName, nameNotes } from '../objects/meta-objects.ts';
 import {
   differences,
   firmwareLacks,
@@ -38,6 +40,7 @@ import {
 } from '../objects/request-checks.ts';
 import { OBJECT_TYPE } from '../wire/objects.ts';
 import { type YubiHsm, yubihsmAction } from '../yubihsm.ts';
+import { keyDomains } from './arguments.ts';
 import { choose, inWords, NEW_KEY, namesOf, rightsOf } from './new-object.ts';
 
 const TYPE = OBJECT_TYPE['symmetric-key'];
@@ -48,6 +51,7 @@ const input = object({
   like: optionalKey('The new key gets label, id and type of this key'),
   'allow-lost': allowLost,
   ...NEW_KEY,
+  domains: keyDomains,
   label: optional({ kind: 'string', description: 'Label of the new key' }),
   extractable,
 });
@@ -59,6 +63,7 @@ function requestFor(hsm: YubiHsm, args: Args): ObjectRequest & { readonly id: nu
   const names = namesOf(hsm, { ...args, label: args.label ?? '', id: args.id ?? like?.locator.id });
   return {
     ...names,
+    domains: inheritedDomains(hsm, args),
     type: TYPE,
     algorithm: choose(AES_ALGORITHM, (material?.reveal().length ?? 16) * 8, 'AES key in bits'),
     label: args.label === undefined ? (like?.locator.label ?? '') : labelHex(args.label),
@@ -118,10 +123,18 @@ const creation = yubihsmCreation({
     const args = { ...others, extractable };
     const problems = blocks(...problemsOf(hsm, args));
     if (problems.length > 0) return problems;
-    const { id, label } = requestFor(hsm, args);
-    if (args.like === undefined) return blocks(await idConflict(hsm, TYPE, id));
-    const arriving = { source: args.like.locator, objectType: TYPE, id, label };
-    return (await duplicateFindings(hsm, [arriving], salt))[0] ?? [];
+    const request = requestFor(hsm, args);
+    const { id, label } = request;
+    const [conflicts = []] =
+      args.like === undefined
+        ? [blocks(await idConflict(hsm, TYPE, id))]
+        : await duplicateFindings(hsm, [{ source: args.like.locator, objectType: TYPE, id, label }], salt);
+    if (conflicts.length > 0) return conflicts;
+    return [...inheritanceFindings(hsm, args, request), ...nameNotes(hsm, inheritedName(args))];
+  },
+  async differences(hsm, { extractable = false, ...args }) {
+    const lost = args.like === undefined ? [] : lostAbilities(hsm, args, requestFor(hsm, { ...args, extractable }));
+    return [...differencesWithout({ ...IMPORT_KEY, effect: 'create', input }, args, hsm.name), ...lost];
   },
   async check(hsm, args) {
     const problem = problemsOf(hsm, args).find((reason) => reason !== null);
@@ -132,17 +145,21 @@ const creation = yubihsmCreation({
     return { objectTypes: [TYPE], class: 'secret', type: 'aes', label, id };
   },
   source: sourceOf,
-  async create(hsm, { args }, { id }) {
+  async create(hsm, call, { id }) {
+    requireDomains(hsm, call);
+    const { args } = call;
     const ref = { type: TYPE, id };
     const header = headerOf(requestFor(hsm, args), id);
     await hsm.call(putCommand, { ...header, key: args.material.reveal() }, inWords('put', ref));
     return ref;
   },
-  async compare(hsm, { args }, created, source) {
+  async compare(hsm, call, created, source) {
+    const { args } = call;
     if (source === null) throw hsm.fail('needs-attention', 'the journal does not say which key was expected.');
     const { fingerprint, salt } = source;
     const actual = await fingerprintKey(hsm, created, salt, [fingerprint.method]);
     const isSame = actual?.value === fingerprint.value;
+    if (isSame) await inheritName(hsm, call, created.info);
     const other: Violation = {
       code: 'verification-failed',
       message: `${hsm.name} did not store the given key as ${objectInWords(created.info)}, but another one (${fingerprint.method}).`,

@@ -7,6 +7,7 @@
 import type { ActionResult, Expectation, Finding, Reconciliation } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, optionalKey } from '../../../device/kit/arguments.ts';
+import { allowedLosses, allowing, allowLost, blockLosses } from '../../../device/kit/lost-restrictions.ts';
 import { formsBeforeConversion } from '../../../primitives/encoding/text-form.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
@@ -18,9 +19,10 @@ import { duplicateFindings } from '../objects/duplicates.ts';
 import { type HsmObject, labelHexOf, objectInWords, placesOf } from '../objects/key-model.ts';
 import { inWords, locate, refOf } from '../objects/locate.ts';
 import { idConflict, sessionLacks } from '../objects/request-checks.ts';
+import { rightsFromText } from '../objects/rights.ts';
 import { mayUnwrap, routeOf, routeProblem } from '../objects/wrap-routes.ts';
 import { idHex, idText, type ObjectRef, objectIdOf, objectName, readObjectName } from '../wire/object-names.ts';
-import { FACTORY_KEY } from '../wire/objects.ts';
+import { ALL_DOMAINS, domainsText, FACTORY_KEY } from '../wire/objects.ts';
 import { type YubiHsm, yubihsmAction } from '../yubihsm.ts';
 
 /** Returns null if the playbook does not say which object will be created. */
@@ -102,6 +104,22 @@ async function refusalsOf(
   return mayUnwrap(hsm, (await locate(hsm, unwrapping)).info, route, null).map(({ reason }) => block(reason));
 }
 
+interface Restoring {
+  readonly 'unwrapping-key'?: KeyRef;
+  readonly like?: KeyRef;
+  readonly 'allow-lost'?: string;
+}
+
+/** An object keeps only the domains that its wrap key has. Without `like`, it may have had any domain. */
+async function lostDomains(hsm: YubiHsm, args: Restoring): Promise<Finding | null> {
+  const { 'unwrapping-key': unwrapping, like, 'allow-lost': allowed } = args;
+  const { domains } = unwrapping === undefined ? hsm.authority : (await locate(hsm, unwrapping)).info;
+  const lost = (rightsFromText(like?.record?.rights)?.domains ?? ALL_DOMAINS) & ~domains;
+  if (lost === 0 || allowedLosses(allowed).has('domains')) return null;
+  const fact = `if the object was in domain ${domainsText(lost)}, it would lose that, because the login or the wrap key on ${hsm.name} is not`;
+  return blockLosses(`${fact}; give both all domains, or set ${allowing(['domains'], allowed)}`, ['domains']);
+}
+
 /**
  * The device authenticates a wrapped object, so it refuses all forms but the right one, and creates nothing for them.
  */
@@ -140,6 +158,7 @@ function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubi
             'It does not change the new object',
         }),
         like: optionalKey('The exported object. The new object must have its id and label'),
+        'allow-lost': allowLost,
       }),
       outputs: { key: { type: 'key', lifetime: 'permanent', description: 'The new object' } },
       undo: [{ action: 'delete-key', argument: 'key', output: 'key' }],
@@ -158,7 +177,9 @@ function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubi
       const duplicates = await duplicateFindings(hsm, open, salt);
       for (const [position, { index }] of open.entries()) all[index] = duplicates[position] ?? [];
       for (const [index, args] of calls.entries()) {
-        if (all[index]?.length === 0) all[index] = await nameFindings(hsm, args.name ?? '');
+        if (all[index]?.length !== 0) continue;
+        const [named, loss] = [await nameFindings(hsm, args.name ?? ''), await lostDomains(hsm, args)];
+        all[index] = loss === null || named[0]?.level === 'duplicate' ? named : [loss];
       }
       return all;
     },
@@ -168,7 +189,7 @@ function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubi
       const names = await objectNames(hsm);
       return { expectation: { kind: 'named', name: PREFIX + names.join(' '), count: names.length }, already: null };
     },
-    async perform(hsm, { args }) {
+    async perform(hsm, { args, mark }) {
       const missing = routeProblem(hsm, mechanism, 'unwrap');
       if (missing !== null || route === undefined) throw hsm.fail('capability-missing', `${missing}.`);
       const wrapped = args['wrapped-key'];
@@ -182,6 +203,8 @@ function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubi
       const unwrapping = (await locate(hsm, args['unwrapping-key'])).info;
       const [refusal] = mayUnwrap(hsm, unwrapping, route, null);
       if (refusal !== undefined) throw hsm.fail(refusal.code, `nothing can be imported: ${refusal.reason}.`);
+      const loss = mark?.isTemporary === true ? null : await lostDomains(hsm, args);
+      if (loss !== null) throw hsm.fail('key-not-permitted', `nothing was imported: ${loss.reason}.`);
       const what = 'import a wrapped object';
       // Bytes without a payload come from a file, whose line ends may have changed on its way.
       const forms = wrapped.payload === null ? formsBeforeConversion(wrapped.bytes) : [wrapped.bytes];

@@ -21,6 +21,7 @@ import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../../primitives/sch
 import { yubihsmCreation } from '../objects/creation.ts';
 import { type HsmObject, kindOf } from '../objects/key-model.ts';
 import { locate } from '../objects/locate.ts';
+import { KEY_CAPABILITIES } from '../objects/properties.ts';
 import {
   differences,
   headerOf,
@@ -29,7 +30,7 @@ import {
   requestProblems,
   sessionLacks,
 } from '../objects/request-checks.ts';
-import { capabilitiesFor, KEY_CAPABILITIES, rightsFromText, USUAL } from '../objects/rights.ts';
+import { capabilitiesFor, rightsFromText, USUAL } from '../objects/rights.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { idText, type ObjectRef, objectIdOf } from '../wire/object-names.ts';
 import { domainsMask, type ObjectHeader, objectTypeName } from '../wire/objects.ts';

@@ -15,7 +15,9 @@ import { type ArgsOf, object, optional } from '../../../primitives/schema/shape.
 import { putRsaWrappedKey } from '../commands/wrapping.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { type Arriving, duplicateFindings } from '../objects/duplicates.ts';
+import { inheritanceFindings, lostAbilities, requireDomains } from '../objects/inheritance.ts';
 import { inWords, locate, refOf } from '../objects/locate.ts';
+import { inheritedName, inheritName, nameNotes } from '../objects/meta-objects.ts';
 import {
   differences,
   headerOf,
@@ -27,7 +29,7 @@ import {
 import { mayUnwrap, routeOf, routeProblem } from '../objects/wrap-routes.ts';
 import { idText } from '../wire/object-names.ts';
 import type { YubiHsm } from '../yubihsm.ts';
-import { capabilities, domains, objectId } from './arguments.ts';
+import { capabilities, keyDomains, objectId } from './arguments.ts';
 import { arrivingObject } from './arriving-object.ts';
 
 const input = object({
@@ -38,7 +40,7 @@ const input = object({
   'allow-lost': allowLost,
   attributes,
   capabilities,
-  domains,
+  domains: keyDomains,
   label: optional({ kind: 'string', description: 'A label to use instead of that of the key in like' }),
   id: objectId,
   'new-id': optional({
@@ -91,15 +93,27 @@ async function problemsOf(hsm: YubiHsm, args: Partial<Args>): Promise<readonly (
   ];
 }
 
-/** Returns differences from the source key that do not block the migration. */
-function notesOf(hsm: YubiHsm, { like, ...args }: Partial<Args>): readonly Finding[] {
+/** Describes the new key as far as a plan knows it. */
+function plannedKey(hsm: YubiHsm, args: Partial<Args> & Pick<Args, 'like'>): ObjectRequest {
+  const { algorithm, capabilities, ...rest } = arrivingObject(hsm, args);
+  return { ...rest, algorithm: algorithm ?? 0, capabilities: capabilities ?? 0n };
+}
+
+/** For a key that the device can create, and does not have yet. */
+function findingsOf(hsm: YubiHsm, { like, ...others }: Partial<Args>): readonly Finding[] {
   if (like === undefined) return [];
-  const { id } = arrivingObject(hsm, { ...args, like });
+  const args = { ...others, like };
+  const request = plannedKey(hsm, args);
   const sourceId = like.locator.id;
-  const isReplaced = id === undefined && args['new-id'] !== true && sourceId !== '';
-  return isReplaced
-    ? [note(`its id ${sourceId} is not possible on a YubiHSM (four hex digits), so the new key gets a free id`)]
-    : [];
+  const isReplaced = arrivingObject(hsm, args).id === undefined && args['new-id'] !== true && sourceId !== '';
+  const newId = note(
+    `its id ${sourceId} is not possible on a YubiHSM (four hex digits), so the new key gets a free id`,
+  );
+  return [
+    ...inheritanceFindings(hsm, args, request),
+    ...(isReplaced ? [newId] : []),
+    ...nameNotes(hsm, inheritedName(args)),
+  ];
 }
 
 export const unwrapKey = yubihsmCreation({
@@ -117,15 +131,17 @@ export const unwrapKey = yubihsmCreation({
     const duplicates = await duplicateFindings(hsm, open, salt);
     for (const [position, { index }] of open.entries()) {
       const findings = duplicates[position] ?? [];
-      all[index] = findings.length > 0 ? findings : notesOf(hsm, calls[index] ?? {});
+      all[index] = findings.length > 0 ? findings : findingsOf(hsm, calls[index] ?? {});
     }
     return all;
   },
   async differences(hsm, args) {
     const { like } = args;
-    const missingUses = like === undefined ? [] : arrivingObject(hsm, { ...args, like }).missingUses;
+    if (like === undefined) return [];
+    const missingUses = arrivingObject(hsm, { ...args, like }).missingUses;
     return [
       ...differencesWithout({ ...UNWRAP_KEY, effect: 'create', input }, args, hsm.name),
+      ...lostAbilities(hsm, args, plannedKey(hsm, { ...args, like })),
       ...missingUses.map((use) => keyDifference(use, true, `${hsm.name} does not support this use for such a key`)),
     ];
   },
@@ -134,7 +150,8 @@ export const unwrapKey = yubihsmCreation({
     const { class: keyClass, type } = args.like.locator;
     return { objectTypes: [objectType], class: keyClass, type, label, id };
   },
-  async create(hsm, { args }, { id }) {
+  async create(hsm, call, { id }) {
+    const { args } = call;
     const wrapped = args['wrapped-key'];
     const name = args.mechanism ?? wrapped.mechanism;
     if (name !== wrapped.mechanism) {
@@ -155,6 +172,7 @@ export const unwrapKey = yubihsmCreation({
     if (refusal !== undefined) throw hsm.fail(refusal.code, `nothing can be unwrapped: ${refusal.reason}.`);
     const [reason] = requestProblems(hsm, request);
     if (reason !== undefined) throw hsm.fail('capability-missing', `${reason}.`);
+    requireDomains(hsm, call, payload?.rights);
     const { type } = request;
     return await hsm.call(
       putRsaWrappedKey,
@@ -162,8 +180,9 @@ export const unwrapKey = yubihsmCreation({
       `unwrap a key as ${idText(id)}`,
     );
   },
-  compare(hsm, { args }, created) {
-    const { info } = created;
+  async compare(hsm, call, created) {
+    const [{ args }, { info }] = [call, created];
+    await inheritName(hsm, call, info);
     const arriving = arrivingObject(hsm, args);
     // Without the wrapped key, nobody knows which rights it carried.
     const isKnown = args['wrapped-key'] !== undefined;

@@ -20,7 +20,7 @@ import { ALGORITHM, aesKeyBytes, ccmWrapKeyBytes, hmacSizes, isRsa, rsaModulusBy
 import { hasCapability } from '../wire/capabilities.ts';
 import { idHex, idText } from '../wire/object-names.ts';
 import { OBJECT_TYPE, type ObjectInfo, ORIGIN, objectTypeName } from '../wire/objects.ts';
-import { usesOf } from './properties.ts';
+import { restrictionsOf, usesOf } from './properties.ts';
 import { allRightsText } from './rights.ts';
 
 /**
@@ -274,7 +274,12 @@ export function recordOf(
     kcv,
     attributes: attributesOf(object),
     ...(info.type === OBJECT_TYPE['authentication-key'] ? { isLogin: true } : {}),
-    ...(kind.class !== 'public' && isKeyObject(info.type) ? { rights: allRightsText(info) } : {}),
+    ...(kind.class !== 'public' && isKeyObject(info.type)
+      ? {
+          rights: allRightsText(info),
+          restrictions: restrictionsOf({ ...info, delegated: info.delegatedCapabilities }),
+        }
+      : {}),
     exportable: reason === null,
     reason,
   };

@@ -5,7 +5,7 @@
 import { type KeyAttributes, type KeyType, kebabName, USAGE_ATTRIBUTES } from '../../../primitives/keys/key-record.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
-import { capabilitiesOfUse } from './properties.ts';
+import { capabilitiesOfUse, maskOfUse } from './properties.ts';
 
 /** The capabilities and domains of an object. They travel as text with its wrapped key from one YubiHSM to another. */
 export interface ObjectRights {
@@ -43,17 +43,6 @@ export const USUAL: Readonly<Partial<Record<KeyType, KeyAttributes>>> = {
   other: { sign: true },
 };
 
-/**
- * All capabilities for the use of keys, and the right to leave the device. A new wrap key delegates them unless the
- * playbook says less.
- */
-export const KEY_CAPABILITIES: bigint = capabilityMask([
-  'exportable-under-wrap',
-  ...(['aes', 'generic-secret', 'rsa', 'ec', 'other'] as const).flatMap((type) =>
-    USAGE_ATTRIBUTES.flatMap((use) => capabilitiesOfUse(type, use)),
-  ),
-]);
-
 export interface Translation {
   readonly capabilities: bigint;
   /** Requested attributes that a key of this type cannot have on this device. */
@@ -71,4 +60,22 @@ export function capabilitiesFor(type: KeyType, attributes: KeyAttributes): Trans
   }
   if (attributes.wrapWithTrusted === true) lacking.push(kebabName('wrapWithTrusted'));
   return { capabilities: capabilityMask(names), lacking };
+}
+
+/**
+ * Returns the capabilities of a key that has `old` on another YubiHSM, and whose uses are to change from `before` to
+ * `wanted`. A use that stays keeps its limits.
+ */
+export function inheritedCapabilities(
+  type: KeyType,
+  old: bigint,
+  before: KeyAttributes,
+  wanted: KeyAttributes,
+): bigint {
+  let mask = old & ~capabilityMask(['exportable-under-wrap']);
+  for (const use of USAGE_ATTRIBUTES) {
+    if (before[use] === true && wanted[use] === false) mask &= ~maskOfUse(use);
+    if (before[use] !== true && wanted[use] === true) mask |= capabilityMask(capabilitiesOfUse(type, use));
+  }
+  return mask | capabilityMask(wanted.extractable === true ? ['exportable-under-wrap'] : []);
 }

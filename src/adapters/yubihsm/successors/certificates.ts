@@ -23,6 +23,7 @@ import { certificatesOf, X509 } from '../objects/certificates.ts';
 import { spkiOf } from '../objects/fingerprints.ts';
 import { attributesOf, type HsmObject, kindOf, labelHexOf, objectInWords } from '../objects/key-model.ts';
 import { locate } from '../objects/locate.ts';
+import { giveName, keptName, nameReader } from '../objects/meta-objects.ts';
 import { headerOf, type ObjectRequest, requestProblems, sessionLacks } from '../objects/request-checks.ts';
 import { rightsFromText } from '../objects/rights.ts';
 import { LABEL_BYTES } from '../wire/bytes.ts';
@@ -128,9 +129,16 @@ async function findingFor(hsm: YubiHsm, found: Found): Promise<Finding> {
       `the ${objectInWords(other)} on ${hsm.name} has the id of ${what}, but is not its certificate; delete that object, or store it under another id`,
     );
   const rest = issuers.length === 0 ? '' : '; the certificates of its issuers stay in the file';
-  const renaming =
-    (found.label ?? label) === label ? '' : '; it gets the label of its key, because its old label is too long';
+  const renaming = (found.label ?? label) === label ? '' : '; a meta object keeps its old label, which is too long';
   return note(`belongs to ${what}, valid until ${dayOf(certificate)}${rest}${renaming}`);
+}
+
+/** Applications pair a certificate with its key by the CKA_ID, and Java takes the alias from its CKA_LABEL. */
+async function nameCertificate(hsm: YubiHsm, found: Found): Promise<void> {
+  const { id } = (await nameReader(hsm))(found.key.info) ?? {};
+  const name = keptName({ id, label: found.label === labelFor(found) ? undefined : found.label });
+  const info = name && (await hsm.info({ id: found.key.info.id, type: OBJECT_TYPE.opaque }));
+  if (info) await giveName(hsm, info, name);
 }
 
 const imported = ({ key }: Found) => ({ imported: { id: idHex(key.info.id) } });
@@ -155,12 +163,16 @@ export const storeCertificate = yubihsmAction({
     const { id } = found.key.info;
     const request = { ...headerOf(requestFor(found.key, labelFor(found)), id), data: found.certificate.raw };
     await hsm.call(putOpaque, request, inWords('put', { type: OBJECT_TYPE.opaque, id }));
+    await hsm.checking(() => nameCertificate(hsm, found));
     const message = `${hsm.name} does not show the certificate that keyferry has stored from ${path}.`;
     const isShown = await hsm.checking(() => isStored(hsm, found));
     return done(imported(found), isShown ? [] : [{ code: 'verification-failed', message }]);
   },
-  async reconcile(hsm, { args: { path } }) {
+  async reconcile(hsm, { args: { path, like }, wasAnswered }) {
     const found = await foundIn(hsm, path);
-    return typeof found !== 'string' && (await isStored(hsm, found)) ? applied(done(imported(found))) : ABSENT;
+    if (typeof found === 'string' || !(await isStored(hsm, found))) return ABSENT;
+    const named = wasAnswered ? null : await foundIn(hsm, path, like);
+    if (named !== null && typeof named !== 'string') await nameCertificate(hsm, named);
+    return applied(done(imported(found)));
   },
 });

@@ -7,6 +7,7 @@ import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { Finding, Outputs } from '../../../device/adapter.ts';
 import { type Action, blocks, done, note } from '../../../device/kit/action.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
+import { allowedLosses, allowing, blockLosses } from '../../../device/kit/lost-restrictions.ts';
 import { GENERATE_SUCCESSOR, GENERATE_SUCCESSOR_PAIR } from '../../../device/kit/successor-contract.ts';
 import {
   type Described,
@@ -19,16 +20,20 @@ import {
 } from '../../../device/kit/successors/kinds.ts';
 import { keyDifference } from '../../../primitives/keys/differences.ts';
 import { usesIn } from '../../../primitives/keys/key-record.ts';
-import type { LastingArgsOf, ObjectShape } from '../../../primitives/schema/shape.ts';
+import { type LastingArgsOf, type ObjectShape, object } from '../../../primitives/schema/shape.ts';
+import { keyDomains } from '../actions/arguments.ts';
 import { pairOutputs } from '../actions/generate-pair.ts';
 import { inWords } from '../actions/new-object.ts';
 import { generateAsymmetricKey, generateHmacKey, generateSymmetricKey, generateWrapKey } from '../commands/keys.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
+import { inheritanceFindings, lostAbilities } from '../objects/inheritance.ts';
 import { attributesOf, type HsmObject, kindOf, labelHexOf, objectInWords, placesOf } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';
+import { inheritedName, inheritName, nameNotes } from '../objects/meta-objects.ts';
 import { differences, headerOf, labelProblem, requestProblems, sessionLacks } from '../objects/request-checks.ts';
+import { rightsFromText } from '../objects/rights.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
-import { OBJECT_TYPE } from '../wire/objects.ts';
+import { domainsText, OBJECT_TYPE } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 import { type Replaced, type SuccessorObject, successorObject } from './successor-object.ts';
 
@@ -96,6 +101,22 @@ async function findingsFor(hsm: YubiHsm, successor: SuccessorObject): Promise<re
   return [{ ...successorNote(successor.described), ...place }, ...successor.notes.map(note)];
 }
 
+/** No second key can have the material of a successor, so nobody could repair the loss of a domain. */
+function lostDomains(hsm: YubiHsm, args: Replaced, { domains }: SuccessorObject): readonly Finding[] {
+  const lost = (rightsFromText(args.like.record?.rights)?.domains ?? 0) & ~domains;
+  if (lost === 0 || allowedLosses(args['allow-lost']).has('domains')) return [];
+  const way = `log in to ${hsm.name} with all domains of the key, or set ${allowing(['domains'], args['allow-lost'])}`;
+  return [blockLosses(`its successor would not be in domain ${domainsText(lost)}; ${way}`, ['domains'])];
+}
+
+async function previewOf(hsm: YubiHsm, args: Replaced, successor: SuccessorObject): Promise<readonly Finding[]> {
+  const findings = await findingsFor(hsm, successor);
+  if (findings.some(({ level }) => level !== 'note')) return findings;
+  const losses = [...inheritanceFindings(hsm, args, successor), ...lostDomains(hsm, args, successor)];
+  if (losses.some(({ level }) => level === 'block')) return losses;
+  return [...findings, ...losses, ...nameNotes(hsm, inheritedName(args))];
+}
+
 const SHARED_LABEL =
   'its successor could be found only by its label, which another key of this plan has too; give it an id of four hex digits with the column new-id in a list of keys';
 
@@ -103,12 +124,14 @@ const sharesLabel = (one: SuccessorObject, other: SuccessorObject | string | nul
   typeof other === 'object' && other !== one && other?.label === one.label && other.type === one.type;
 
 function generating<Input extends ObjectShape>(
-  spec: ActionSpec<Input>,
+  general: ActionSpec<Input>,
   describe: (hsm: YubiHsm, args: LastingArgsOf<Input>) => Described | string,
 ): Action<YubiHsm, Input> {
   type Args = LastingArgsOf<Input>;
+  const spec = { ...general, input: object({ ...general.input.fields, domains: keyDomains }) as ObjectShape as Input };
+  const replaced = (args: unknown): Replaced => args as Replaced;
   const planned = (hsm: YubiHsm, args: Args | null): SuccessorObject | string | null => {
-    const successor = args && successorObject(hsm, args as Args & Replaced, describe(hsm, args));
+    const successor = args && successorObject(hsm, replaced(args), describe(hsm, args));
     const problem = successor === null || typeof successor === 'string' ? null : labelProblem(successor.label);
     return problem === null
       ? successor
@@ -124,23 +147,26 @@ function generating<Input extends ObjectShape>(
     async previewAll(hsm, calls) {
       const all = calls.map((args) => planned(hsm, planArguments(spec.input, args)));
       const findings: (readonly Finding[])[] = [];
-      for (const each of all) {
+      for (const [at, each] of all.entries()) {
         if (each === null || typeof each === 'string') findings.push(blocks(each));
         else if (each.id === undefined && all.some((other) => sharesLabel(each, other)))
           findings.push([nameTaken(SHARED_LABEL)]);
-        else findings.push(await findingsFor(hsm, each));
+        else findings.push(await previewOf(hsm, replaced(calls[at]), each));
       }
       return findings;
     },
     async differences(hsm, args) {
       const successor = planned(hsm, planArguments(spec.input, args));
       const reason = 'On a YubiHSM, the type of a key decides its uses, so the successor lacks these';
-      const lost = successor === null || typeof successor === 'string' ? [] : successor.lost;
-      return lost.map((use) => keyDifference(use, true, reason));
+      if (successor === null || typeof successor === 'string') return [];
+      const uses = successor.lost.map((use) => keyDifference(use, true, reason));
+      return [...uses, ...lostAbilities(hsm, replaced(args), successor)];
     },
     /** The plan may be old, and the device would accept a second key with the label under another id. */
     async check(hsm, args) {
-      const obstacle = (await findingsFor(hsm, required(hsm, args))).find(({ level }) => level !== 'note');
+      const obstacle = (await previewOf(hsm, replaced(args), required(hsm, args))).find(
+        ({ level }) => level !== 'note',
+      );
       if (obstacle !== undefined) throw hsm.fail('key-stale', `no successor was generated: ${obstacle.reason}.`);
     },
     target(hsm, args) {
@@ -154,8 +180,10 @@ function generating<Input extends ObjectShape>(
       await hsm.call<typeof request, number>(generatorOf(successor)[1], request, inWords('generate', ref));
       return ref;
     },
-    compare: async (hsm, { args }, object) =>
-      done(await outputsOf(hsm, object), differences(hsm.name, required(hsm, args), object.info)),
+    async compare(hsm, call, created) {
+      await inheritName(hsm, { ...call, args: replaced(call.args) }, created.info);
+      return done(await outputsOf(hsm, created), differences(hsm.name, required(hsm, call.args), created.info));
+    },
   });
   return {
     ...creation,

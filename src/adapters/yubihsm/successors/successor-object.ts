@@ -5,7 +5,7 @@
 import type { Described } from '../../../device/kit/successors/kinds.ts';
 import { impossibleUses } from '../../../primitives/keys/idle-uses.ts';
 import { type KeyRef, keyAttributes, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
-import { exportable } from '../actions/new-object.ts';
+import { type Inheriting, inheritedDomains } from '../objects/inheritance.ts';
 import {
   AES_ALGORITHM,
   algorithmOfCurve,
@@ -16,7 +16,7 @@ import {
   WRAP_ALGORITHM,
 } from '../objects/key-model.ts';
 import type { ObjectRequest } from '../objects/request-checks.ts';
-import { capabilitiesFor, type ObjectRights, rightsFromText } from '../objects/rights.ts';
+import { capabilitiesFor, inheritedCapabilities, type ObjectRights, rightsFromText } from '../objects/rights.ts';
 import { objectIdOf } from '../wire/object-names.ts';
 import { domainsText, OBJECT_TYPE, ORIGIN } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
@@ -31,7 +31,7 @@ export interface SuccessorObject extends ObjectRequest {
   readonly notes: readonly string[];
 }
 
-export interface Replaced {
+export interface Replaced extends Inheriting {
   readonly like: KeyRef;
   readonly attributes?: Readonly<Record<string, boolean | undefined>> | undefined;
 }
@@ -72,12 +72,10 @@ function kindFor(
   }
 }
 
-/** Capabilities from another YubiHSM are exact, so they are kept unless the playbook changes the uses. */
 function capabilitiesOf({ type, attributes }: Described, args: Replaced, old: ObjectRights | undefined): bigint {
-  const before = args.like.record?.attributes ?? {};
-  const isChanged = usesIn({ ...before, ...keyAttributes(args.attributes) }).join() !== usesIn(before).join();
-  if (old === undefined || isChanged) return capabilitiesFor(type, attributes).capabilities;
-  return (old.capabilities & ~exportable(true)) | exportable(attributes.extractable);
+  if (old === undefined) return capabilitiesFor(type, attributes).capabilities;
+  const wanted = { ...keyAttributes(args.attributes), extractable: attributes.extractable === true };
+  return inheritedCapabilities(type, old.capabilities, args.like.record?.attributes ?? {}, wanted);
 }
 
 /** `wanted`: the successor on a device that has every kind of key. Returns the reason if there can be none here. */
@@ -89,9 +87,7 @@ export function successorObject(hsm: YubiHsm, args: Replaced, wanted: Described 
   if (typeof kind === 'string') return kind;
   if (wanted.attributes.sensitive === false || wanted.attributes.private === false)
     return 'the keys of a YubiHSM are always sensitive and private';
-  const domains = (old ?? hsm.authority).domains & hsm.authority.domains;
-  if (domains === 0)
-    return `is in domain ${domainsText(old?.domains ?? 0)}, but the authentication key of ${hsm.name} is not; log in with one that is`;
+  const domains = inheritedDomains(hsm, args);
   const id = keptId(args.like);
   if (id === undefined && locator.label === '')
     return 'has neither a label nor an id of four hex digits, so nobody could find its successor; give it one with the column new-label or new-id in a list of keys';

@@ -5,11 +5,15 @@
  */
 import type { Pkcs11Name } from '../../../primitives/keys/key-record.ts';
 import type { MetaTarget } from '../../../primitives/keys/meta-object.ts';
+import { ByteWriter } from './bytes.ts';
+
+export type MetaName = Pkcs11Name & { readonly publicId?: string | undefined };
 
 const VERSION = 'MDB1';
 const HEAD_BYTES = 8;
 const ITEM_HEAD_BYTES = 3;
 const TAG = { id: 1, label: 2, publicId: 3, publicLabel: 4 } as const;
+const PARTS = Object.keys(TAG) as readonly (keyof typeof TAG)[];
 const TAGS: readonly number[] = Object.values(TAG);
 
 /** Returns null if the module would refuse these bytes, or if they are cut off. */
@@ -26,7 +30,18 @@ export function decodeMetaObject(content: Uint8Array): { target: MetaTarget; nam
     if (end > start) values.set(bytes.readUInt8(at), bytes.toString('hex', start, end));
     at = end;
   }
-  // Both halves of a pair get the id of the private key, because PKCS#11 devices connect them by that id.
-  const parts = (['id', 'label', 'publicLabel'] as const).filter((part) => values.has(TAG[part]));
+  const parts = PARTS.filter((part) => values.has(TAG[part]));
   return { target, name: Object.fromEntries(parts.map((part) => [part, values.get(TAG[part])])) };
 }
+
+export function encodeMetaObject({ type, id, sequence }: MetaTarget, name: MetaName): Uint8Array {
+  const writer = new ByteWriter().bytes(Buffer.from(VERSION)).u8(type).u16(id).u8(sequence);
+  for (const part of PARTS) {
+    const value = Buffer.from(name[part] ?? '', 'hex');
+    if (value.length > 0) writer.u8(TAG[part]).u16(value.length).bytes(value);
+  }
+  return writer.toBytes();
+}
+
+export const metaObjectLabel = ({ type, id, sequence }: MetaTarget): string =>
+  `Meta object for 0x${Buffer.from(new ByteWriter().u8(sequence).u8(type).u16(id).toBytes()).toString('hex')}`;

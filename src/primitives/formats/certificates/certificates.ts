@@ -1,6 +1,18 @@
 /** The certificates of a key, as steps pass them on from one device to another. */
 import { X509Certificate } from 'node:crypto';
+import type { Pkcs11Name } from '../../keys/key-record.ts';
 import type { Traits } from '../../keys/traits.ts';
+
+export interface OpaqueObject {
+  /** Hex. Absent if the object has the id of its key. */
+  readonly id?: string;
+  /** Hex. */
+  readonly label: string;
+  /** It may be PEM or compressed, and have several certificates. */
+  readonly content: Uint8Array;
+  /** The name in its meta object. */
+  readonly name?: Pkcs11Name | undefined;
+}
 
 export interface Certificate {
   readonly der: Uint8Array;
@@ -12,6 +24,8 @@ export interface Certificate {
   readonly traits?: Traits;
   /** The rights of its object, if it comes from a device with such rights. Only that adapter reads them. */
   readonly rights?: string;
+  /** The object that holds it on a YubiHSM. Another YubiHSM gets the same object. */
+  readonly opaque?: OpaqueObject;
   /** True if it has the id of the key, but the public key of no key. It only moves with the key. */
   readonly isStray?: true;
 }

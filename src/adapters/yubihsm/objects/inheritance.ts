@@ -1,0 +1,76 @@
+/**
+ * Chooses the domains of a key that arrives on a YubiHSM, and says what that key lacks of the old one. Copies,
+ * successors and imports share these rules.
+ */
+import type { ActionCall, Finding } from '../../../device/adapter.ts';
+import { block } from '../../../device/kit/action.ts';
+import { abilityDifference, lossFindings } from '../../../device/kit/lost-restrictions.ts';
+import type { Difference } from '../../../primitives/keys/differences.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import {
+  isAbility,
+  lackedBy,
+  type RestrictionName,
+  withoutRestrictions,
+} from '../../../primitives/keys/restrictions.ts';
+import { domainsMask, domainsText } from '../wire/objects.ts';
+import type { YubiHsm } from '../yubihsm.ts';
+import { restrictionsOf } from './properties.ts';
+import type { ObjectRequest } from './request-checks.ts';
+import { rightsFromText } from './rights.ts';
+
+export interface Inheriting {
+  readonly like?: KeyRef | undefined;
+  readonly domains?: string | undefined;
+  readonly 'allow-lost'?: string | undefined;
+}
+
+/** Returns 0 if neither the playbook nor the old key names a domain that this login can give. */
+function namedDomains(
+  { authority }: YubiHsm,
+  { like, domains = '' }: Inheriting,
+  rights = like?.record?.rights,
+): number {
+  if (domains === 'all') return authority.domains;
+  return domainsMask(domains) ?? (rightsFromText(rights)?.domains ?? 0) & authority.domains;
+}
+
+/** `rights` are those of the old key, if its record does not have them. */
+export const inheritedDomains = (hsm: YubiHsm, args: Inheriting, rights?: string): number =>
+  namedDomains(hsm, args, rights) || hsm.authority.domains;
+
+/** Every application in a domain of a key can use that key, so keyferry never chooses among several domains. */
+function domainQuestion(hsm: YubiHsm, args: Inheriting, rights?: string): Finding | null {
+  const values = domainsText(hsm.authority.domains).split(',');
+  if (values.length === 1 || namedDomains(hsm, args, rights) !== 0) return null;
+  const fact = `the login of ${hsm.name} has ${values.length} domains, and every application in a domain of the new key can use it`;
+  return {
+    ...block(`${fact}; name those of its applications, for example with -i domains=${values[0]}`),
+    cause: 'lacks-domains',
+  };
+}
+
+/** For the run. Throw-away keys protect nothing, so they take the domains of the login. */
+export function requireDomains(hsm: YubiHsm, { args, mark }: ActionCall<Inheriting>, rights?: string): void {
+  const question = mark?.isTemporary === true ? null : domainQuestion(hsm, args, rights);
+  if (question !== null) throw hsm.fail('argument-invalid', `no key was created, because ${question.reason}.`);
+}
+
+function lackedWords(hsm: YubiHsm, { like }: Inheriting, request: ObjectRequest): readonly RestrictionName[] {
+  const lacked = lackedBy(restrictionsOf(request), like?.record?.restrictions ?? {});
+  // The device itself answers for all other words.
+  return lacked.filter((name) => hsm.keptRestrictions.includes(name));
+}
+
+/** Blocks a key whose domains nobody has chosen, or that would be weaker than the old key. */
+export function inheritanceFindings(hsm: YubiHsm, args: Inheriting, request: ObjectRequest): readonly Finding[] {
+  const lacked = lackedWords(hsm, args, request);
+  const lost = withoutRestrictions(args.like?.record?.restrictions ?? {}, (name) => !lacked.includes(name));
+  const question = domainQuestion(hsm, args);
+  return [...(question === null ? [] : [question]), ...lossFindings(lost, hsm.name, args['allow-lost'])];
+}
+
+export const lostAbilities = (hsm: YubiHsm, args: Inheriting, request: ObjectRequest): readonly Difference[] =>
+  lackedWords(hsm, args, request)
+    .filter(isAbility)
+    .map((name) => abilityDifference(name, `The old key is needed until allow_lost names ${name}`));
