@@ -11,7 +11,7 @@ import { aliasShape, arnsOf, likeField, text, textMapOf, textOr } from './action
 import type { KmsConnection } from './connection.ts';
 import { hmacSpecOfCopy, isHmacSource } from './hmac-keys.ts';
 import { type ImportableSpec, KEY_SPECS, KEY_USAGES, type KeyUsage, usagesOf } from './key-model.ts';
-import { type PolicyPeople, principalProblem, reviewPolicy, wizardPolicy } from './key-policy.ts';
+import { isService, type PolicyPeople, principalProblem, reviewPolicy, wizardPolicy } from './key-policy.ts';
 import { type Tags, tagProblems } from './key-tags.ts';
 import type { Input } from './operations.ts';
 import { type Derivation, derive, noValue, specForSource, specMismatch, usageFor } from './routes.ts';
@@ -25,7 +25,7 @@ export const RIGHTS_FIELDS = {
       'Key policy in YAML. Without a policy, administrators and users, the key gets the default policy of AWS KMS',
   }),
   administrators: optional(textOr({ kind: 'list', of: text('ARN') }, 'ARNs that may administer the key')),
-  users: optional(textOr({ kind: 'list', of: text('ARN') }, 'ARNs that may use the key')),
+  users: optional(textOr({ kind: 'list', of: text('ARN') }, 'ARNs or AWS services that may use the key')),
   tags: optional(
     textOr({ kind: 'map', of: text('Value') }, 'Additional tags, as a map or as text: team=payments, stage=test'),
   ),
@@ -171,7 +171,9 @@ export function policyOf(
   if (kms.account === null) {
     return refusal('the account number is not known, and the policy needs it; say account: in the devices file');
   }
-  const problems = [...administrators, ...users].flatMap((arn) => principalProblem(arn, kms.region) ?? []);
+  const problems = [...administrators, ...users.filter((user) => !isService(user))].flatMap(
+    (arn) => principalProblem(arn, kms.region) ?? [],
+  );
   const text = wizardPolicy({
     account: kms.account,
     partition: partitionOf(kms.region).id,

@@ -46,12 +46,47 @@ const USE: Readonly<Record<KeyUsage, readonly string[]>> = {
 /** People who encrypt with an RSA key outside of AWS need its public key. */
 const RSA_ENCRYPTION = ['kms:Encrypt', 'kms:Decrypt', 'kms:ReEncrypt*', 'kms:DescribeKey', 'kms:GetPublicKey'];
 
+/** True for a service principal, such as logs.eu-west-1.amazonaws.com. */
+export const isService = (principal: string): boolean => /^(?:[a-z0-9-]+\.)+amazonaws\.com(?:\.cn)?$/.test(principal);
+
+const FOR_AWS_RESOURCE = { Bool: { 'kms:GrantIsForAWSResource': 'true' } };
+
+/** https://docs.aws.amazon.com/Route53/latest/DeveloperGuide/dns-configuring-dnssec-cmk-requirements.html */
+const DNSSEC = 'dnssec-route53.amazonaws.com';
+const DNSSEC_USE = ['kms:DescribeKey', 'kms:GetPublicKey', 'kms:Sign'];
+
 /**
- * Returns the key policy that the AWS console writes for keys with imported material.
+ * A service acts for all customers of AWS, so it may use the key only for resources of this account. Route 53 gets only
+ * signing keys. The published policies for its grant have no condition on the account, so a request may lack it.
+ */
+function serviceStatements(
+  service: string,
+  use: readonly string[],
+  { account, usage }: PolicyPeople,
+): readonly object[] {
+  const isDnssec = service === DNSSEC;
+  if (isDnssec && usage !== 'SIGN_VERIFY') return [];
+  const source = { 'aws:SourceAccount': account };
+  const allowed = { Effect: 'Allow', Principal: { Service: service }, Resource: '*' };
+  const ofGrant = { ...FOR_AWS_RESOURCE, [isDnssec ? 'StringEqualsIfExists' : 'StringEquals']: source };
+  return [
+    {
+      Sid: `Allow use by ${service}`,
+      ...allowed,
+      Action: isDnssec ? DNSSEC_USE : use,
+      Condition: { StringEquals: source },
+    },
+    { Sid: `Allow grants by ${service}`, ...allowed, Action: 'kms:CreateGrant', Condition: ofGrant },
+  ];
+}
+
+/**
+ * Returns the key policy that the AWS console writes for keys with imported material, with statements for services.
  * https://docs.aws.amazon.com/kms/latest/developerguide/key-policy-default.html
  */
 export function wizardPolicy(people: PolicyPeople): string {
-  const { account, partition, administrators, users, spec, usage, isMultiRegion } = people;
+  const { account, partition, administrators, spec, usage, isMultiRegion } = people;
+  const users = people.users.filter((user) => !isService(user));
   const administration = isMultiRegion ? [...ADMINISTRATION, ...REPLICATION] : ADMINISTRATION;
   const use = usage === 'ENCRYPT_DECRYPT' && spec?.startsWith('RSA_') ? RSA_ENCRYPTION : USE[usage];
   const allow = (
@@ -67,7 +102,9 @@ export function wizardPolicy(people: PolicyPeople): string {
     Resource: '*',
     ...more,
   });
-  const statements = [allow('Enable IAM User Permissions', [`arn:${partition}:iam::${account}:root`], 'kms:*')];
+  const statements: object[] = [
+    allow('Enable IAM User Permissions', [`arn:${partition}:iam::${account}:root`], 'kms:*'),
+  ];
   if (administrators.length > 0) {
     statements.push(allow('Allow access for Key Administrators', administrators, administration));
   }
@@ -78,10 +115,12 @@ export function wizardPolicy(people: PolicyPeople): string {
         'Allow attachment of persistent resources',
         users,
         ['kms:CreateGrant', 'kms:ListGrants', 'kms:RevokeGrant'],
-        { Condition: { Bool: { 'kms:GrantIsForAWSResource': 'true' } } },
+        { Condition: FOR_AWS_RESOURCE },
       ),
     );
   }
+  for (const service of new Set(people.users.filter(isService)))
+    statements.push(...serviceStatements(service, use, people));
   return JSON.stringify({ Version: '2012-10-17', Id: 'key-consolepolicy-3', Statement: statements });
 }
 

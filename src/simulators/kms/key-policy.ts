@@ -3,6 +3,7 @@
  * principal has an unknown form, or if it would lock out its author.
  */
 import { type AccountRegion, accountArn, keyArn } from './arn.ts';
+import { type Condition, holds, type RequestContext } from './policy-conditions.ts';
 import { refuse } from './service-error.ts';
 
 export const POLICY_NAME = 'default';
@@ -32,15 +33,17 @@ export interface Statement {
   readonly principals: readonly string[];
   readonly actions: readonly string[];
   readonly resources: readonly string[];
-  /**
-   * True if the statement has NotAction, NotPrincipal, NotResource or Condition. Such statements are ignored.
-   */
-  readonly isConditional: boolean;
+  readonly conditions: readonly Condition[];
+  /** True if the statement has NotAction, NotPrincipal or NotResource. Such statements are ignored. */
+  readonly isNegated: boolean;
 }
 
 export interface Caller {
   readonly place: AccountRegion;
+  /** The ARN of a user or role, or the name of a service principal. */
   readonly callerArn: string;
+  /** The values of the condition keys in this request. */
+  readonly context?: RequestContext;
   /** The statements of the caller's IAM policy. Null: IAM allows the caller everything. */
   readonly iamPolicy: readonly Statement[] | null;
 }
@@ -51,25 +54,25 @@ export interface Caller {
  */
 export function requirePolicy(text: string, caller: Caller, isBypassed: boolean): void {
   if (Buffer.byteLength(text, 'utf8') > MAX_BYTES) refuse('LimitExceededException', 'The key policy is too long.');
-  for (const { principals } of readStatements(text, 'key'))
-    for (const principal of principals)
-      if (!PRINCIPAL.test(principal)) malformed('Policy contains a statement with one or more invalid principals.');
+  readStatements(text, 'key');
   // The caller needs kms:PutKeyPolicy, from an IAM policy or from the new key policy.
   // https://docs.aws.amazon.com/kms/latest/developerguide/customer-managed-policies.html#iam-policy-example-create-key
   if (!isBypassed && !isAllowedOnKey(caller, 'kms:PutKeyPolicy', { arn: keyArn(caller.place, '*'), policy: text }))
     malformed('The new key policy will not allow you to update the key policy in the future.');
 }
 
-const isAbout = ({ actions, isConditional }: Statement, action: string): boolean =>
-  !isConditional && actions.some((pattern) => matches(pattern, action));
+const isAbout = ({ actions, conditions, isNegated }: Statement, action: string, { context = {} }: Caller): boolean =>
+  !isNegated && actions.some((pattern) => matches(pattern, action)) && conditions.every((one) => holds(one, context));
 
-const iamStatements = (policy: readonly Statement[], action: string, resource: string): readonly Statement[] =>
-  policy.filter((one) => isAbout(one, action) && one.resources.some((pattern) => matches(pattern, resource)));
+const iamStatements = (caller: Caller, action: string, resource: string): readonly Statement[] =>
+  (caller.iamPolicy ?? []).filter(
+    (one) => isAbout(one, action, caller) && one.resources.some((pattern) => matches(pattern, resource)),
+  );
 
 /** `resource` is an ARN, or `*` for an operation without a resource. */
-export function isAllowedByIam({ iamPolicy }: Caller, action: string, resource: string): boolean {
-  if (iamPolicy === null) return true;
-  const statements = iamStatements(iamPolicy, action, resource);
+export function isAllowedByIam(caller: Caller, action: string, resource: string): boolean {
+  if (caller.iamPolicy === null) return true;
+  const statements = iamStatements(caller, action, resource);
   return statements.length > 0 && statements.every(({ isAllow }) => isAllow);
 }
 
@@ -82,27 +85,30 @@ export function isAllowedOnKey(
   action: string,
   key: { readonly arn: string; readonly policy: string },
 ): boolean {
-  const { place, callerArn, iamPolicy } = caller;
+  const { place, callerArn } = caller;
   const statements = readStatements(key.policy, 'key').filter(
-    (one) => isAbout(one, action) && one.resources.some((resource) => resource === '*' || resource.startsWith('arn:')),
+    (one) =>
+      isAbout(one, action, caller) && one.resources.some((resource) => resource === '*' || resource.startsWith('arn:')),
   );
   const naming = (names: readonly string[]): readonly Statement[] =>
     statements.filter(({ principals }) => principals.some((principal) => names.includes(principal)));
   const ofCaller = naming(['*', callerArn]);
+  // A service belongs to no account of a customer, and has no IAM policy there.
+  if (PRINCIPALS.Service?.test(callerArn)) return ofCaller.length > 0 && ofCaller.every(({ isAllow }) => isAllow);
   const ofAccount = naming(accountNames(place));
-  const all = [...ofCaller, ...ofAccount, ...iamStatements(iamPolicy ?? [], action, key.arn)];
+  const all = [...ofCaller, ...ofAccount, ...iamStatements(caller, action, key.arn)];
   if (all.some(({ isAllow }) => !isAllow)) return false;
   return ofCaller.length > 0 || (ofAccount.length > 0 && isAllowedByIam(caller, action, key.arn));
 }
 
 const malformed = (message: string): never => refuse('MalformedPolicyDocumentException', message);
 
-/**
- * Accepts `*`, an account number, an ARN or the name of a service. A principal cannot be a group, and its name cannot
- * contain wildcards.
- */
-const PRINCIPAL =
-  /^(\*|\d{12}|arn:aws[a-z-]*:(iam|sts)::\d{12}:(root|(user|role|assumed-role|federated-user)\/[^\s:;*?]+)|[a-z0-9.-]+\.amazonaws\.com(\.cn)?)$/;
+/** A principal cannot be a group, and its name cannot contain wildcards. A service is a kind of its own. */
+const PRINCIPALS: Readonly<Record<string, RegExp>> = {
+  AWS: /^(\*|\d{12}|arn:aws[a-z-]*:(iam|sts)::\d{12}:(root|(user|role|assumed-role|federated-user)\/[^\s:;*?]+))$/,
+  Service: /^[a-z0-9.-]+\.amazonaws\.com(\.cn)?$/,
+  Federated: /^[a-z0-9.-]+\.amazonaws\.com$/,
+};
 
 function accountNames(place: AccountRegion): readonly string[] {
   const accounts = [place.account, place.policyAccount ?? place.account];
@@ -144,17 +150,22 @@ function readStatement(fields: Readonly<Record<string, unknown>>, kind: 'key' | 
     principals: has('Principal') ? principalsOf(fields.Principal) : [],
     actions: has('Action') ? texts(fields.Action) : [],
     resources: has('Resource') ? texts(fields.Resource) : [],
-    isConditional: ['NotPrincipal', 'NotAction', 'NotResource', 'Condition'].some(has),
+    conditions: Object.entries(record(fields.Condition ?? {})).flatMap(([operator, keys]) =>
+      Object.entries(record(keys)).map(([key, values]) => ({ operator, key, values: [values].flat().map(String) })),
+    ),
+    isNegated: ['NotPrincipal', 'NotAction', 'NotResource'].some(has),
   };
 }
 
 function principalsOf(value: unknown): readonly string[] {
   if (value === '*') return ['*'];
-  return Object.entries(record(value)).flatMap(([kind, value]) =>
-    ['AWS', 'Service', 'Federated', 'CanonicalUser'].includes(kind)
-      ? texts(value)
-      : malformed(`A statement has a Principal of unknown kind ${kind}.`),
-  );
+  return Object.entries(record(value)).flatMap(([kind, value]) => {
+    const form = PRINCIPALS[kind] ?? malformed(`A statement has a Principal of unknown kind ${kind}.`);
+    const names = texts(value);
+    return names.every((name) => form.test(name))
+      ? names
+      : malformed('Policy contains a statement with one or more invalid principals.');
+  });
 }
 
 function texts(value: unknown): readonly string[] {

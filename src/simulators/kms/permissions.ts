@@ -67,7 +67,10 @@ function isMet(need: Need, caller: Caller, state: StateView): boolean {
 
 /** Throws ServiceError `AccessDeniedException`. */
 export function requirePermissions(operation: string, body: unknown, caller: Caller, state: StateView): void {
-  const missing = needsOf(operation, Object(body), caller).find((need) => !isMet(need, caller, state));
+  const input: Readonly<Record<string, string | undefined>> = Object(body);
+  // The other condition keys exist only in the requests of AWS services.
+  const context = { 'kms:WrappingAlgorithm': input.WrappingAlgorithm, 'kms:WrappingKeySpec': input.WrappingKeySpec };
+  const missing = needsOf(operation, input, caller).find((need) => !isMet(need, { ...caller, context }, state));
   if (missing !== undefined)
     refuse('AccessDeniedException', `User: ${caller.callerArn} is not authorized to perform: ${missing.action}`);
 }

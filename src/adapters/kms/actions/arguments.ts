@@ -44,7 +44,7 @@ const partsOf = (value: string, next: RegExp): string[] =>
     .filter((part) => part !== '');
 
 export const arnsOf = (value: string | readonly string[] = []): readonly string[] =>
-  typeof value === 'string' ? partsOf(value, /,(?=\s*arn:)/) : value;
+  typeof value === 'string' ? partsOf(value, /,(?=\s*(?:arn:|[a-z0-9.-]+\.amazonaws\.com(?:\.cn)?\s*(?:,|$)))/) : value;
 
 /** Throws `argument-invalid` if a text is not like `team=payments, stage=test`. */
 export function textMapOf(value: string | Readonly<Record<string, string>> = {}): Readonly<Record<string, string>> {

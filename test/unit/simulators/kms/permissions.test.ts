@@ -54,6 +54,22 @@ it.each([
   expect(await kms.refusal('CreateAlias', { AliasName, TargetKeyId: await newKey(kms) })).toBe(refusal);
 });
 
+it.each([
+  ['RSA_2048', DENIED],
+  ['RSA_3072', 'none'],
+])('a policy can demand the size of the wrapping key: %s', async (WrappingKeySpec, refusal) => {
+  const Condition = { StringEquals: { 'kms:WrappingKeySpec': 'RSA_3072' } };
+  const kms = await callerWith({ ...allow(KEYS, 'kms:GetParametersForImport'), Condition });
+  const input = { KeyId: await newKey(kms, { Origin: 'EXTERNAL' }), WrappingAlgorithm: 'RSAES_OAEP_SHA_256' };
+  expect(await kms.refusal('GetParametersForImport', { ...input, WrappingKeySpec })).toBe(refusal);
+});
+
+it('a service is no principal of the kind AWS', async () => {
+  const Policy = keyPolicy('dnssec-route53.amazonaws.com', 'kms:*');
+  const input = { Policy, BypassPolicyLockoutSafetyCheck: true };
+  expect(await (await callerWith()).refusal('CreateKey', input)).toBe('MalformedPolicyDocumentException');
+});
+
 it('an IAM policy counts only if the key policy names the account, and its denial always counts', async () => {
   const kms = await callerWith(allow(KEYS, 'kms:DescribeKey'), { ...allow(KEYS, 'kms:DisableKey'), Effect: 'Deny' });
   const KeyId = await newKey(kms, { Policy: keyPolicy(CALLER, 'kms:PutKeyPolicy', 'kms:EnableKey', 'kms:DisableKey') });
