@@ -21,7 +21,7 @@ inputs:
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   compare_material: { type: boolean, default: false, description: "allows a KMS key in the column kms-key that has material already; KMS refuses the import if that is other material" }
   administrators: { type: string, default: "", description: "ARNs that may administer the keys, separated by commas; empty: the IAM policies of the account decide" }
-  users: { type: string, default: "", description: "ARNs that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
+  users: { type: string, default: "", description: "ARNs or AWS services that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
   tags: { type: string, default: "", description: "tags for the KMS keys: team=payments, stage=test" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because KMS knows none" }
   multi_region:
@@ -86,7 +86,7 @@ each:
   - id: control
     do: account.refuse-other-material
     when: inputs.verify == "re-import"
-    with: { key: "${{ steps.imported.key }}" }
+    with: { key: "${{ steps.imported.key }}", wrapping-key-spec: "${{ inputs.wrapping_key }}" }
   - id: parameters_again
     do: account.get-import-parameters
     when: inputs.verify == "re-import"

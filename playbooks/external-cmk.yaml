@@ -29,7 +29,7 @@ inputs:
   replace_alias: { type: boolean, default: false, description: allows the alias to be taken from another KMS key }
   description: { type: string, default: EBS volumes; material escrowed on a YubiHSM, description: description of the KMS key }
   administrators: { type: string, default: "", description: "ARNs that may administer the key, separated by commas; empty: the IAM policies of the account decide" }
-  users: { type: string, default: "", description: "ARNs that may use the key, separated by commas; empty: the IAM policies of the account decide" }
+  users: { type: string, default: "", description: "ARNs or AWS services that may use the key, separated by commas; empty: the IAM policies of the account decide" }
   tags: { type: string, default: "purpose=ebs, escrow=yubihsm", description: "tags for the KMS key" }
   wrapping_key: { type: string, enum: [RSA_2048, RSA_3072, RSA_4096], default: RSA_2048, description: the size of the wrapping keys of KMS }
   expires:
@@ -85,7 +85,7 @@ prepare:
   # bytes, and then accept the copy on the device a second time.
   - id: control
     do: account.refuse-other-material
-    with: { key: "${{ steps.imported.key }}" }
+    with: { key: "${{ steps.imported.key }}", wrapping-key-spec: "${{ inputs.wrapping_key }}" }
   - id: parameters_again
     do: account.get-import-parameters
     with: { key: "${{ steps.imported.key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }

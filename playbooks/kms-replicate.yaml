@@ -21,7 +21,7 @@ inputs:
   alias_prefix: { type: string, default: alias/keyferry/, description: "the alias of each KMS key, in both Regions, is this text and the label of the key" }
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   administrators: { type: string, default: "", description: "ARNs that may administer the replicas, separated by commas; empty: the IAM policies of the account decide" }
-  users: { type: string, default: "", description: "ARNs that may use the replicas, separated by commas; empty: the IAM policies of the account decide" }
+  users: { type: string, default: "", description: "ARNs or AWS services that may use the replicas, separated by commas; empty: the IAM policies of the account decide" }
   tags: { type: string, default: "", description: "tags for the replicas: team=payments, stage=test" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because KMS knows none" }
   expires: { type: string, default: never, description: "when KMS deletes the material of the replicas: 90d, 12h, a date with time zone, or never" }
@@ -101,7 +101,7 @@ each:
     steps:
       - id: control
         do: replica.refuse-other-material
-        with: { key: "${{ steps.imported.key }}" }
+        with: { key: "${{ steps.imported.key }}", wrapping-key-spec: "${{ inputs.wrapping_key }}" }
       - id: parameters_again
         do: replica.get-import-parameters
         with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }

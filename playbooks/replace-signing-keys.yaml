@@ -33,7 +33,7 @@ inputs:
   alias_prefix: { type: string, default: alias/keyferry/, description: "only AWS KMS: the alias of each new key is this text and its label" }
   replace_alias: { type: boolean, default: false, description: "only AWS KMS: allows an alias to be taken from another key" }
   administrators: { type: string, default: "", description: "only AWS KMS: ARNs that may administer the keys, separated by commas" }
-  users: { type: string, default: "", description: "only AWS KMS: ARNs that may use the keys, separated by commas" }
+  users: { type: string, default: "", description: "only AWS KMS: ARNs or AWS services that may use the keys, separated by commas" }
   tags: { type: string, default: "", description: "only AWS KMS: tags for the keys, such as team=payments, stage=test" }
   multi_region: { type: string, enum: [any, "yes"], default: any, description: "only AWS KMS: yes creates multi-Region keys" }
   usage:
@@ -79,6 +79,7 @@ each:
       alias: "${{ inputs.alias_prefix + key.plain_name }}"
       earlier-alias: "${{ inputs.alias_prefix + key.plain_label }}"
       key: "${{ steps.successor.private_key }}"
+      successor-of: "${{ key }}"
       replace: "${{ inputs.replace_alias }}"
   # A pair that only decrypts, unwraps or derives cannot sign a CSR.
   - do: target.request-certificate

@@ -25,7 +25,7 @@ inputs:
     default: none
     description: "the usage of the KMS key if the private key has several uses; none: the plan blocks such keys"
   administrators: { type: string, default: "", description: "ARNs that may administer the keys, separated by commas; empty: the IAM policies of the account decide" }
-  users: { type: string, default: "", description: "ARNs that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
+  users: { type: string, default: "", description: "ARNs or AWS services that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
   tags: { type: string, default: "", description: "tags for the KMS keys: team=payments, stage=test" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because KMS knows none" }
   multi_region:
@@ -109,7 +109,7 @@ each:
     steps:
       - id: control
         do: target.refuse-other-material
-        with: { key: "${{ steps.imported.key }}" }
+        with: { key: "${{ steps.imported.key }}", wrapping-key-spec: "${{ inputs.wrapping_key }}" }
       - id: parameters_again
         do: target.get-import-parameters
         with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: auto, wrapping-key-spec: "${{ inputs.wrapping_key }}" }

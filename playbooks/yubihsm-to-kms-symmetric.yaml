@@ -27,7 +27,7 @@ inputs:
   replace_alias: { type: boolean, default: false, description: allows an alias to be taken from a KMS key with another source }
   compare_material: { type: boolean, default: false, description: "allows a KMS key in the column kms-key that has material already; KMS refuses the import if that is other material" }
   administrators: { type: string, default: "", description: "ARNs that may administer the keys, separated by commas; empty: the IAM policies of the account decide" }
-  users: { type: string, default: "", description: "ARNs that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
+  users: { type: string, default: "", description: "ARNs or AWS services that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
   tags: { type: string, default: "", description: "tags for the KMS keys: team=payments, stage=test" }
   multi_region:
     type: string
@@ -89,7 +89,7 @@ each:
   # refuse random bytes, and then accept the source key a second time.
   - id: control
     do: account.refuse-other-material
-    with: { key: "${{ steps.imported.key }}" }
+    with: { key: "${{ steps.imported.key }}", wrapping-key-spec: "${{ inputs.wrapping_key }}" }
   - id: parameters_again
     do: account.get-import-parameters
     with: { key: "${{ steps.imported.key }}", like: "${{ key }}", mechanism: rsa-oaep-sha256, wrapping-key-spec: "${{ inputs.wrapping_key }}" }

@@ -24,7 +24,7 @@ inputs:
     default: none
     description: "the usage of the KMS key if the private key has several uses; none: the plan blocks such keys"
   administrators: { type: string, default: "", description: "ARNs that may administer the keys, separated by commas; empty: the IAM policies of the account decide" }
-  users: { type: string, default: "", description: "ARNs that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
+  users: { type: string, default: "", description: "ARNs or AWS services that may use the keys, separated by commas; empty: the IAM policies of the account decide" }
   tags: { type: string, default: "", description: "tags for the KMS keys: team=payments, stage=test" }
   multi_region:
     type: string

@@ -3,6 +3,7 @@
  * process is called by their names.
  */
 
+import type { Fingerprint } from '../primitives/keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, Locator } from '../primitives/keys/key-record.ts';
 import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../primitives/keys/trial.ts';
 import type { CreationRecord } from './action-call.ts';
@@ -21,6 +22,7 @@ export type Abilities = TestsLimits &
   ReadsSamples &
   ShowsPaddings &
   HasAliases &
+  ShowsOrigins &
   ShowsLastUse &
   CarriesKeys &
   TriesRoutes &
@@ -185,6 +187,22 @@ export interface HasAliases {
 }
 
 export const hasAliases = (device: Partial<HasAliases>): device is HasAliases => device.listAliases !== undefined;
+
+/** A key service that cannot compare most of its keys remembers from which material each of them comes. */
+export interface ShowsOrigins {
+  /** Leaves out the keys that come from the device with this serial number, and those that were given up. */
+  origins(kind: 'copy' | 'successor', exceptSerial: string): Promise<readonly KeyOrigin[]>;
+}
+
+export interface KeyOrigin {
+  /** The id and the label of the key in the service. The label is in hex. */
+  readonly id: string;
+  readonly label: string;
+  /** The fingerprint of the old key, with its salt in hex, and its check value. */
+  readonly fingerprint: Fingerprint;
+  readonly salt: string;
+  readonly kcv: string | null;
+}
 
 /** The device records the last use of each key. */
 export interface ShowsLastUse {

@@ -6,6 +6,7 @@
 
 import { carriesKeys } from '../device/abilities.ts';
 import type { BoundDevice } from '../device/adapter.ts';
+import { conventionsOf } from '../device/conventions.ts';
 import type { KeyComparison } from '../device/proof/evidence.ts';
 import {
   hasCode,
@@ -138,8 +139,21 @@ export async function findSubstitute(search: SubstituteSearch): Promise<Substitu
     good.find((substitute) => hasCopy(substitute) && !isServiceCopy(substitute)) ??
     good[0] ??
     mostTelling(substitutes) ??
-    noSubstitute('only-here', none)
+    noSubstitute('only-here', (await unprovenImport(search)) ?? none)
   );
+}
+
+/** A run that fails after its import leaves a prepared key as it is, so that key works although nothing records it. */
+async function unprovenImport({ old, others }: SubstituteSearch): Promise<string | undefined> {
+  const id = old.entry?.preparedKeys?.at(-1)?.id;
+  if (id === undefined) return undefined;
+  for (const { bound } of others.filter(({ bound }) => conventionsOf(bound.settings).hasFixedPurpose)) {
+    const locator = { ...old.record.locator, serial: bound.description.serial, id, fingerprint: null };
+    const prepared = await readIfThere(bound, refOn(bound, locator));
+    if (prepared !== null && prepared.unusableState !== 'PendingImport')
+      return `its prepared key ${id} on ${bound.settings.name} has material, which is imported but not yet proven`;
+  }
+  return undefined;
 }
 
 /** A use is not lost if another copy has it. */

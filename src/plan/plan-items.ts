@@ -194,7 +194,15 @@ async function keyCandidates(
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
-  const read = await readSourceKeys(over, { playbook, devices, inputs, salt, onProgress, pin });
+  const read = await readSourceKeys(over, {
+    playbook,
+    devices,
+    inputs,
+    salt,
+    onProgress,
+    pin,
+    ledger: context.gate?.ledger,
+  });
   const keys = withPublicKeys(read, playbook, inputs);
   const device = devices.get(over.from)?.settings.name ?? over.from;
   const present = keys.map(({ record }) => record);

@@ -57,7 +57,10 @@ async function entriesOf(kms: KmsConnection, digest: string, recorded?: Recorded
   const tagged = await kms.catalog.ofSource(digest);
   const isUntagged = recorded !== undefined && tagged.every(({ metadata }) => metadata.KeyId !== recorded.id);
   const own = isUntagged && recorded.source !== 'other' ? await kms.catalog.ofId(recorded.id) : undefined;
-  return [...tagged, ...(own ? [own] : [])].filter(({ tags }) => tags[GIVEN_UP_TAG] === undefined);
+  const isKept = ({ tags }: CatalogEntry): boolean => tags[GIVEN_UP_TAG] === undefined;
+  // A source key that has a KMS key of its own keeps it, because data is bound to that key.
+  const counts = own !== undefined && !(recorded?.isOfTwin && tagged.some(isKept));
+  return [...tagged, ...(counts ? [own] : [])].filter(isKept);
 }
 
 /** True if the catalog has seen a copy with its material. Unlike `earlierCopies`, this reads no key again. */

@@ -189,3 +189,9 @@ export const isDenied = (error: unknown): error is KeyferryError =>
 /** True if KMS answered with one of these error names. */
 export const isNamed = (error: unknown, ...names: readonly string[]): error is KeyferryError =>
   error instanceof KeyferryError && error.native !== undefined && names.includes(error.native.name);
+
+/** For `catch`, if the caller can do without the answer. */
+export function nullIfDenied(error: unknown): null {
+  if (isDenied(error)) return null;
+  throw error;
+}

@@ -1,13 +1,13 @@
 /**
  * Keeps the customer managed keys of the account and region with their tags. Origin, spec and keyferry's own tags never
  * change, so they are read once. Key states are read again where they matter. KMS may list a new key that it cannot
- * describe yet, or describe a new key that it does not list yet. Keys that the caller may not read are counted and left
- * out.
+ * describe yet, or describe a new key that it does not list yet. Keys that the caller may not describe are counted and
+ * left out. The policy of a prepared key need not allow reading its tags, so such a key counts as one without tags.
  */
 import type { AliasListEntry, KeyMetadata } from '@aws-sdk/client-kms';
 import { inParallel } from '../../device/in-parallel.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { isDenied, isNamed } from './errors.ts';
+import { isDenied, isNamed, nullIfDenied } from './errors.ts';
 import { ATTEMPT_TAG, fromTagList, SOURCE_TAG, type Tags } from './key-tags.ts';
 import type { Input, OperationName, Output } from './operations.ts';
 
@@ -49,7 +49,7 @@ export class KeyCatalog {
   readonly #entries = new Map<string, CatalogEntry>();
   /** Keys that AWS manages, and keys of an origin that this process does not look for. Their tags are not read. */
   readonly #foreign = new Set<string>();
-  /** Keys whose policies do not let the caller read them. */
+  /** Keys whose policies do not let the caller read them, or their tags. */
   readonly #closed = new Set<string>();
   readonly #bySource = new Map<string, Set<string>>();
   /**
@@ -117,7 +117,12 @@ export class KeyCatalog {
     else ids.add(id);
   }
 
-  /** The ids of the keys that the caller may not read. Nobody can say whether keyferry created them. */
+  /** The ids of the keys that the caller may not even describe. */
+  get hidden(): readonly string[] {
+    return [...this.#closed].filter((id) => !this.#entries.has(id));
+  }
+
+  /** The ids of the keys whose tags the caller may not read. Nobody can say whether keyferry created them. */
   get closed(): ReadonlySet<string> {
     return this.#closed;
   }
@@ -153,10 +158,10 @@ export class KeyCatalog {
     return this.#entries.get(id);
   }
 
-  /** Returns the first key that fits, with the state that it had when it was read. */
-  async find(fits: (entry: CatalogEntry) => boolean): Promise<CatalogEntry | undefined> {
+  /** Returns the keys with the states that they had when they were read. */
+  async all(): Promise<readonly CatalogEntry[]> {
     await this.load();
-    return [...this.#entries.values()].find(fits);
+    return [...this.#entries.values()];
   }
 
   /** Returns the sources from which several keys were created. */
@@ -240,9 +245,7 @@ export class KeyCatalog {
   async #readOne(id: string, isEvery: boolean): Promise<CatalogEntry | null> {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        const entry = await this.#look(id, isEvery);
-        this.#closed.delete(id);
-        return entry;
+        return await this.#look(id, isEvery);
       } catch (error) {
         if (isDenied(error)) {
           this.#closed.add(id);
@@ -258,13 +261,16 @@ export class KeyCatalog {
 
   async #look(id: string, isEvery: boolean): Promise<CatalogEntry | null> {
     const metadata = await this.#kms.describe(id);
+    this.#closed.delete(id);
     if (metadata === null) return null;
     const isCustomers = metadata.KeyManager !== 'AWS';
     const isWanted = metadata.Origin === 'EXTERNAL' || (metadata.Origin === 'AWS_KMS' && this.#hasGenerated);
     if (!isCustomers || !isWanted) this.#foreign.add(id);
     if (!isCustomers || (!isEvery && !isWanted)) return null;
+    const shown = await this.#readTags(id).catch(nullIfDenied);
+    if (shown === null) this.#closed.add(id);
     // KMS may not show the tags of a new key yet, but the journal knows them.
-    const entry = { metadata, tags: { ...this.#recorded.get(id), ...(await this.tagsOf(id)) } };
+    const entry = { metadata, tags: { ...this.#recorded.get(id), ...(shown ?? this.#entries.get(id)?.tags) } };
     this.#keep(id, entry);
     return entry;
   }
@@ -276,7 +282,7 @@ export class KeyCatalog {
   async keepsMarks(id: string, attempt: string): Promise<boolean> {
     if (this.#isMarking) return true;
     this.#marks ??= this.#kms
-      .waitFor(async () => ((await this.tagsOf(id))[ATTEMPT_TAG] === attempt ? true : undefined))
+      .waitFor(async () => ((await this.#readTags(id))[ATTEMPT_TAG] === attempt ? true : undefined))
       .then((isSeen) => isSeen === true)
       .finally(() => {
         this.#marks = null;
@@ -285,8 +291,13 @@ export class KeyCatalog {
     return this.#isMarking;
   }
 
-  /** Returns no tags if KMS does not find the key. */
+  /** Returns no tags if KMS does not find the key, or if the caller may not read them. */
   async tagsOf(id: string): Promise<Tags> {
+    const isClosed = this.#closed.has(id);
+    return (isClosed ? null : await this.#readTags(id).catch(nullIfDenied)) ?? {};
+  }
+
+  async #readTags(id: string): Promise<Tags> {
     let tags: Tags = {};
     try {
       for (let marker: string | undefined; ; ) {

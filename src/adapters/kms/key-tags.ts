@@ -11,6 +11,8 @@ import { type KeyRef, labelText, locatorName } from '../../primitives/keys/key-r
 export const ATTEMPT_TAG = 'keyferry:attempt';
 /** Identifies the source key of a copy or a successor: the value of `sourceDigest` or `successorDigest`. */
 export const SOURCE_TAG = 'keyferry:source';
+/** Identifies the material of the source key; see origins.ts. */
+export const ORIGIN_TAG = 'keyferry:origin';
 export const LABEL_TAG = 'keyferry:label';
 /** The migration of this key failed and was undone. The next migration creates a new key. */
 export const GIVEN_UP_TAG = 'keyferry:given-up';
@@ -77,7 +79,7 @@ export const ownTags = ({ attempt, source, label }: OwnTags): Tags => ({
 /** Returns the errors in the tags that a playbook asks for. */
 export function tagProblems(tags: Tags): string[] {
   const names = Object.keys(tags);
-  const ownCount = 4;
+  const ownCount = 5;
   const problems: string[] = [];
   if (names.length + ownCount > MAX_TAGS) {
     problems.push(`${names.length} tags are too many: ${MAX_TAGS} fit, and keyferry needs ${ownCount}`);

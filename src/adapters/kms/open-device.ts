@@ -44,6 +44,7 @@ import { tagsOfMark } from './key-tags.ts';
 import { showsLastUse } from './last-use.ts';
 import { describeKey, inWords, keyIdOf } from './locate.ts';
 import { type OperationName, SupportedOperations } from './operations.ts';
+import { showsOrigins } from './origins.ts';
 import { IMPORT_MECHANISMS } from './routes.ts';
 import { readLowerRates, readRates, readRegion, readSessions, readSettle, readTimeoutMs } from './settings.ts';
 import { surroundingsOf } from './surroundings.ts';
@@ -110,7 +111,7 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
     super(kms, KMS_ACTIONS);
     this.#kms = kms;
     this.#description = description;
-    Object.assign(this, holdsKeks(kms), showsAliases(kms), showsLastUse(kms));
+    Object.assign(this, holdsKeks(kms), showsAliases(kms), showsLastUse(kms), showsOrigins(kms));
   }
 
   async describe(): Promise<DeviceDescription> {
@@ -169,7 +170,12 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
   async #record({ metadata, tags }: CatalogEntry, { fingerprint }: InventoryQuery): Promise<KeyRecord> {
     const record = recordOf(this.#kms.serial, metadata, tags);
     if (fingerprint === undefined || metadata.KeyState !== 'Enabled') return record;
-    const keyFingerprint = await fingerprintKey(this.#kms, metadata, fingerprint.salt, fingerprint.methods);
+    const { salt, methods } = fingerprint;
+    const keyFingerprint = await fingerprintKey(this.#kms, metadata, salt, methods).catch((error: unknown) => {
+      // A stranger's key that hides its tags must not end the inventory.
+      if (isDenied(error) && this.#kms.catalog.closed.has(record.id)) return null;
+      throw error;
+    });
     return { ...record, locator: { ...record.locator, fingerprint: keyFingerprint } };
   }
 
@@ -177,7 +183,7 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
   async otherObjects(): Promise<readonly OtherObject[]> {
     const { catalog } = this.#kms;
     await catalog.load();
-    const parts = [...catalog.closed].sort();
+    const parts = catalog.hidden.toSorted();
     if (parts.length === 0) return [];
     const name = `the keys ${namesAndMore(parts, 5)}`;
     return [{ kind: 'hidden', id: '', label: labelHex('hidden keys'), name, digest: null, owners: [], parts }];

@@ -128,7 +128,8 @@ const PROBES: { readonly [N in OperationName]?: Input<N> } = {
   GetKeyLastUsage: { KeyId },
   GetKeyPolicy: { KeyId },
   GetKeyRotationStatus: { KeyId },
-  GetParametersForImport: { KeyId, WrappingAlgorithm: 'RSAES_OAEP_SHA_256', WrappingKeySpec: 'RSA_2048' },
+  // A policy that demands a size for wrapping keys usually allows the largest, so this call raises no alarm.
+  GetParametersForImport: { KeyId, WrappingAlgorithm: 'RSAES_OAEP_SHA_256', WrappingKeySpec: 'RSA_4096' },
   GetPublicKey: { KeyId },
   ImportKeyMaterial: {
     KeyId,

@@ -1,8 +1,8 @@
 /** Advice for a Thales Luna, which people also reach through the adapter pkcs11. */
 
 /**
- * Partitions and HA groups have "Luna" in their model, and those of Luna Cloud HSM show "Cryptovisor7". Other products of
- * the vendor share the manufacturer.
+ * Partitions and HA groups have "Luna" in their model, and those of Luna Cloud HSM show "Cryptovisor7". Other products
+ * of the vendor share the manufacturer.
  */
 export const isLuna = ({ adapter, model = '' }: { readonly adapter?: string; readonly model?: string }): boolean =>
   adapter === 'luna-classic' || /luna|cryptovisor/i.test(model);

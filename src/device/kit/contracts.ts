@@ -206,6 +206,11 @@ const POINT_ALIAS = {
     alias: required({ kind: 'string', description: 'The alias' }),
     'earlier-alias': optional({ kind: 'string', description: 'Another alias that the key may have in its place' }),
     key: key('The key that the alias will point to'),
+    'successor-of': optional({
+      kind: 'opaque',
+      type: 'key',
+      description: 'The old key, so that the plan knows whether the alias can move',
+    }),
     replace: optional({ kind: 'boolean', description: 'Whether the alias may be taken from another key' }),
   }),
   outputs: {},

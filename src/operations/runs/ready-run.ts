@@ -11,6 +11,7 @@ import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/saved/
 import { restoreSalts } from '../../plan/saved/kept-salts.ts';
 import type { Pin } from '../../plan/saved/pin.ts';
 import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
+import { usesServiceKeys } from '../../plan/steps/gated-steps.ts';
 import { requireStatements } from '../../playbook/inputs.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { quoted } from '../../primitives/encoding/shell-word.ts';
@@ -238,7 +239,9 @@ async function withPlanFile<Result>(
       // Only the ledger knows whether a run has generated the key that has a successor's name.
       ledger: playbook.each.some(({ spec }) => spec.establishes === 'successor')
         ? await ledgerIn(options.home)
-        : undefined,
+        : usesServiceKeys(playbook)
+          ? bound.ledger
+          : undefined,
     });
     return await use({ bound, run, plan, ...since });
   } finally {

@@ -29,6 +29,7 @@ import type { MakePlanOptions } from '../plan-options.ts';
 import { itemFiles, type OverFiles, type OverKeys, readSourceKeys } from '../selection/sources.ts';
 import { routesOf } from '../steps/routes.ts';
 import { type PreviewOptions, previewContext } from '../steps/step-preview.ts';
+import { hasNewTwin } from '../target/service-keys.ts';
 import { privateCopyIn } from '../target/unproven-keys.ts';
 
 /**
@@ -67,6 +68,8 @@ export interface InventoryComparison {
   readonly finished: ReadonlyMap<number, ArrivedCopy>;
 }
 
+const NEW_TWIN = 'another device has brought the same key to the target';
+
 /** For plans that were just made. */
 export const UNCHANGED: InventoryComparison = {
   stale: new Map(),
@@ -89,14 +92,17 @@ export async function compareInventory(
   if (over === null) return UNCHANGED;
   const { changes, appeared } =
     over.kind === 'keys'
-      ? await compareKeys(plan, over, { devices, playbook, onInventory })
+      ? await compareKeys(plan, over, { devices, playbook, onInventory, ledger })
       : await compareFiles(plan, over);
   const planned = plan.items.filter(({ action }) => action === 'move');
   // The source key may have changed since it was moved, for example because it was retired. Its copy is still good.
   const unchanged = planned.filter(({ index, isUnproven }) => changes[index]?.isSameKey !== false && !isUnproven);
+  const twins = new Map<number, string>();
   const copies =
     over.kind === 'keys'
-      ? await copiesOnTarget(plan.head, unchanged, { devices, playbook, ledger })
+      ? await copiesOnTarget(plan.head, unchanged, { devices, playbook, ledger }, ({ index }) =>
+          twins.set(index, NEW_TWIN),
+        )
       : UNCHANGED.finished;
   // If no step brings the key to the target, for example because the plan retires it, the run itself finds out what is
   // left to do.
@@ -105,7 +111,7 @@ export async function compareInventory(
     const change = changes[index] ?? null;
     return change === null || finished.has(index) ? [] : [[index, change.text]];
   });
-  return { stale: new Map(stale), appeared, arrived: new Set(copies.keys()), finished };
+  return { stale: new Map([...twins, ...stale]), appeared, arrived: new Set(copies.keys()), finished };
 }
 
 /** Returns what is left of a stored plan, to show it. The run itself gets the plan as it was reviewed. */
@@ -127,12 +133,14 @@ export function remainingPlan(plan: Plan, { stale, arrived }: InventoryCompariso
 
 /**
  * Finds keys of the plan that are on the target now. For this, the devices preview the steps again, as the planner did.
- * Returns a map from the index of the item to its copy or successor.
+ * Returns a map from the index of the item to its copy or successor. `onNewTwin` gets the unfinished items that would
+ * double a key, because they do not know the one that the target has now.
  */
 export async function copiesOnTarget(
   head: Pick<PlanHead, 'inputs' | 'salt' | 'fingerprinted'>,
   items: readonly PlanItem[],
   { devices, playbook, ledger }: Pick<PreviewOptions, 'devices' | 'playbook' | 'ledger'>,
+  onNewTwin?: (item: PlanItem) => void,
 ): Promise<ReadonlyMap<number, ArrivedCopy>> {
   const context = previewContext({
     playbook,
@@ -145,7 +153,10 @@ export async function copiesOnTarget(
   const keys = items.filter(({ source }) => source.kind === 'key');
   const copies = new Map<number, ArrivedCopy>();
   for await (const { candidate, draft } of decideItems(keys, { ...context, onlyFindsCopies: true })) {
-    if (draft.action !== 'duplicate') continue;
+    if (draft.action !== 'duplicate') {
+      if (hasNewTwin(candidate, draft)) onNewTwin?.(candidate);
+      continue;
+    }
     const { key, isReplaced } = arrivedKey(draft.scope, playbook);
     copies.set(candidate.index, { key, isReplaced, comparedBy: draft.comparedBy, privateCopy: privateCopyIn(draft) });
   }
@@ -195,10 +206,10 @@ interface Changes {
 async function compareKeys(
   { head, items }: Plan,
   over: OverKeys,
-  { devices, playbook, onInventory }: Pick<MakePlanOptions, 'devices' | 'playbook' | 'onInventory'>,
+  { devices, playbook, onInventory, ledger }: Pick<MakePlanOptions, 'devices' | 'playbook' | 'onInventory' | 'ledger'>,
 ): Promise<Changes> {
   const salt = saltOf(head);
-  const keys = await readSourceKeys(over, { playbook, devices, inputs: head.inputs, salt });
+  const keys = await readSourceKeys(over, { playbook, devices, inputs: head.inputs, salt, ledger });
   onInventory?.(keys.map(({ record }) => record));
   /** Keys that are not matched with an item yet, by their digest. Several copies of one key have the same digest. */
   const unmatched = groupBy(keys, ({ record }) => locatorDigest(record.locator));

@@ -119,6 +119,9 @@ function otherLabels({ keys, over, inputs, playbook }: KeyChoice): string {
   const fact = `; ${count(matching.length)} ${matching.length === 1 ? 'key has another label' : 'keys have other labels'}`;
   // A command that can be copied must not name keys that the operator has not chosen for destruction.
   if (losesKeys(playbook)) return `${fact}; to select keys, use -i ${input}=TEXT with the beginning of their labels`;
+  // Nobody can take a rotation back, so no advice may select all keys.
+  if (playbook.each.some(({ spec }) => spec.establishes === 'service-material'))
+    return `${fact}; use -i ${input}=TEXT with the beginning of their labels, and name a prepared key without a label in a list, by its id and a new-label`;
   // An empty beginning selects all keys.
   const [text, many] = largest[0] === '' ? (more[0] ?? largest) : largest;
   const wish = `-i ${quoted(`${input}=${text}`)}`;

@@ -22,10 +22,12 @@ import {
   type Locator,
   locatorName,
 } from '../../primitives/keys/key-record.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 import { type Listing, listedHashIn, preparedNameIn } from '../../records/plans/key-list.ts';
 import type { Pin } from '../saved/pin.ts';
 import { templateValue } from '../steps/preview-arguments.ts';
 import { arrivalDevices, commonFingerprints } from '../steps/routes.ts';
+import { preparedLabels } from './prepared-labels.ts';
 
 /** `role` is the device's name in the playbook. */
 export const keyRefOf = (record: KeyRecord, role: string): KeyRef => ({
@@ -84,6 +86,8 @@ export interface SourceKey {
 
 export interface SourceKeysOptions {
   readonly pin?: Pin | undefined;
+  /** Knows the labels of prepared keys in a key service. */
+  readonly ledger?: Ledger | undefined;
   readonly playbook: Playbook;
   readonly devices: ReadonlyMap<string, BoundDevice>;
   readonly inputs: Readonly<Record<string, unknown>>;
@@ -125,10 +129,11 @@ async function readKeys(
   const records: KeyRecord[] = [];
   const unclear = new Set<KeyRecord>();
   const share = options.pin?.sharedRecords();
+  const withLabel = preparedLabels(source, options.ledger);
   for await (const batch of source.device.inventory(query)) {
     for (const object of batch) {
       if (over.isObjects && !isObjectClass(object.class)) continue;
-      const compact = compactRecord(object);
+      const compact = compactRecord(withLabel(object));
       const record = share?.(compact) ?? compact;
       records.push(record);
       if (object.isUnclear === true) unclear.add(record);

@@ -79,10 +79,14 @@ export const needsLedger = (playbook: Playbook): boolean =>
   playbook.verify === 'weak' ||
   hasGatedStep(playbook) ||
   provingService(playbook.each) !== undefined ||
-  playbook.each.some(({ spec }) => spec.followsTies === true) ||
+  usesServiceKeys(playbook) ||
   stepsOf(playbook).some(
     ({ spec }) => spec.asksRuns === true || spec.establishes === 'result' || spec.establishes === 'result-in-place',
   );
+
+/** Only the ledger knows the keys that people have prepared in a key service, because they have no tags. */
+export const usesServiceKeys = ({ each }: Playbook): boolean =>
+  each.some(({ spec }) => spec.followsTies === true || spec.establishes === 'service-material');
 
 /** Returns the steps that may run for the item before this one. */
 export function stepsBefore(step: Step, { each, afterEach }: Steps, scope: Scope): readonly Step[] {

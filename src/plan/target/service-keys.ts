@@ -1,6 +1,7 @@
 /**
  * Ties each key of a plan to its key in a key service. Tags alone would not find that key: people can prepare it,
- * remove its tags, rename the source key, or generate another source key under the same name.
+ * remove its tags, rename the source key, generate another source key under the same name, or have it on a second
+ * device.
  */
 import { fixesUsage } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
@@ -18,9 +19,11 @@ import { type Recognition, recogniseKey } from '../../primitives/keys/recognise-
 import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Arrival } from '../../records/ledger/facts.ts';
 import { isPreparedKey, keyIdInCell } from '../../records/ledger/prepared-keys.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import { isKeyOfItem } from '../steps/own-keys.ts';
 import { isComparable, type PreviewContext } from '../steps/step-preview.ts';
+import { findTwin } from './twin-keys.ts';
 
 type Ties = Pick<KeyRef, 'preparedKey' | 'recordedKey'>;
 
@@ -65,6 +68,14 @@ async function tiesOfWork(
   const isGenerating = context.playbook.each.some(({ spec }) => spec.establishes === 'successor');
   const entry = context.gate?.ledger.findOrNamesake(record);
   const arrival = arrivalsOn(target, entry).find(({ kind }) => (kind === 'successor') === isGenerating);
+  // A run that only finds a copy records it under the id of the old key, which leads to no key of the service.
+  if (fixesUsage(context.playbook.each) && (arrival === undefined || arrival.locator.id === record.locator.id)) {
+    const twin = await findTwin(record, { source, target, kind: isGenerating ? 'successor' : 'copy' }, context);
+    if (twin !== undefined) {
+      const preparedKey = cell ?? (twin.isPrepared ? twin.id : undefined);
+      return { ...(preparedKey && { preparedKey }), recordedKey: { id: twin.id, source: 'same', isOfTwin: true } };
+    }
+  }
   if (arrival === undefined && cell === undefined && !fixesUsage(context.playbook.each)) {
     // A renewal takes the material from the copy on an escrow device.
     const origin = context.gate?.ledger.originOf(record.locator);
@@ -137,6 +148,13 @@ export function isPreparedKeyUnproven(draft: Draft, { gate }: PreviewContext): b
   const arrival = entry?.arrivals.find(({ locator }) => locator.id === id);
   const isNamed = draft.preparedCell === undefined || keyIdInCell(draft.preparedCell, entry) === id;
   return !isNamed || arrival?.state !== 'holds' || !arrival.isCompared;
+}
+
+/** True if another device has brought the key of a stored item to the service since the plan was made. */
+export function hasNewTwin({ source }: Pick<PlanItem, 'source'>, { scope }: Draft): boolean {
+  const ref = scope.key?.ref;
+  if (source.kind !== 'key' || source.recordedKey !== undefined || source.preparedKey !== undefined) return false;
+  return isKeyRef(ref) && ref.recordedKey?.isOfTwin === true;
 }
 
 /** Returns the ties that the item keeps, because its run has no other way to know them. */

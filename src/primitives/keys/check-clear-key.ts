@@ -34,9 +34,9 @@ export function checkClearKey(type: ClearKeyType, bytes: Uint8Array): ClearKeyVe
 }
 
 /**
- * Says why material from a device does not fit, or returns null if it does. Applications may use any bytes as their key,
- * even text, and nobody can decode a key inside its device. So only the length of a key counts. `name` is the type with
- * its article, and `lengths` are either the allowed numbers of bytes or their range.
+ * Says why material from a device does not fit, or returns null if it does. Applications may use any bytes as their
+ * key, even text, and nobody can decode a key inside its device. So only the length of a key counts. `name` is the type
+ * with its article, and `lengths` are either the allowed numbers of bytes or their range.
  */
 export function materialProblem(name: string, lengths: Lengths, material: ClearKey): string | null {
   const bytes = material.reveal();

@@ -351,6 +351,8 @@ export interface KeyRef {
 export interface Pkcs11Name {
   readonly id?: string | undefined;
   readonly label?: string | undefined;
+  /** Only another YubiHSM gets it. PKCS#11 devices connect both halves of a pair by the id of the private key. */
+  readonly publicId?: string | undefined;
   readonly publicLabel?: string | undefined;
   /** True if the key has such a name, but keyferry cannot read it. */
   readonly isUnreadable?: true | undefined;
@@ -362,6 +364,8 @@ export interface RecordedKey {
   readonly source: 'same' | 'other' | 'perhaps';
   /** True if a run has only begun to import into a prepared key, which may therefore still be empty. */
   readonly isUnfinished?: true | undefined;
+  /** True if runs have recorded that key for a key of another device, which has the same material. */
+  readonly isOfTwin?: true | undefined;
   /** The label, in hex, that the source key had then. Absent if it still has that label. */
   readonly formerLabel?: string | undefined;
 }

@@ -21,4 +21,6 @@ export const printedVaultPolicy = (role: 'target' | 'source'): string => blockWi
 /** The account and Region of the printed IAM policy. */
 export const PRINTED_ACCOUNT = { account: '111122223333', region: 'eu-west-1' } as const;
 
+export const printedKeyStatement = (): string => blockWith('"Sid": "KeyferryPreparedKey"');
+
 export const printedIamPolicy = (): string => blockWith('"Sid": "KeyferryMigration"');

@@ -3,19 +3,21 @@
  * shows that the key works, but not that it matches its source: any key would pass.
  */
 import { createPublicKey, diffieHellman, randomBytes } from 'node:crypto';
-import type { KeyMetadata, MacAlgorithmSpec, SigningAlgorithmSpec } from '@aws-sdk/client-kms';
+import type { EncryptionAlgorithmSpec, KeyMetadata, MacAlgorithmSpec, SigningAlgorithmSpec } from '@aws-sdk/client-kms';
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import type { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { NOT_USABLE_YET } from '../../../primitives/keys/generation.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { newKeyPair } from '../../../primitives/keys/new-key-pair.ts';
 import { object, optional } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDisabled } from '../disabled-keys.ts';
+import { isDenied } from '../errors.ts';
 import { NOT_READY, publicKeyOf } from '../fingerprints.ts';
-import { hasMaterial } from '../key-model.ts';
+import { hasMaterial, modelOf } from '../key-model.ts';
 import { describeKey, inWords } from '../locate.ts';
+import type { Input, OperationName } from '../operations.ts';
 import { lostMaterials, rotationOf } from '../rotation.ts';
 
 const CHALLENGE_BYTES = 32;
@@ -41,6 +43,48 @@ const MAC: Readonly<Record<string, MacAlgorithmSpec>> = {
 const unknownSpec = (kms: KmsConnection, ref: KeyRef, { KeySpec: spec }: KeyMetadata): KeyferryError =>
   kms.fail('capability-missing', `the ${inWords(ref.locator)} cannot be tried out: no algorithm of ${spec} is known.`);
 
+const encryptionOf = ({ KeySpec: spec }: KeyMetadata): EncryptionAlgorithmSpec =>
+  spec === 'SYMMETRIC_DEFAULT' ? 'SYMMETRIC_DEFAULT' : 'RSAES_OAEP_SHA_256';
+
+/** Ed25519ph signs only hashes. */
+const signingOf = ({ SigningAlgorithms: all, KeySpec: spec }: KeyMetadata): SigningAlgorithmSpec | undefined =>
+  all?.find((name) => !/PKCS1|_PH_/.test(name)) ?? all?.[0] ?? SIGNING[spec ?? ''];
+
+const macOf = ({ MacAlgorithms: all, KeySpec: spec }: KeyMetadata): MacAlgorithmSpec | undefined =>
+  all?.[0] ?? MAC[spec ?? ''];
+
+/**
+ * Returns the permissions for the proof and the trial of an empty key that AWS KMS denies. A dry run has no effect. AWS
+ * does not document whether it checks the permission or the state of the key first, so only a denial counts.
+ * https://docs.aws.amazon.com/kms/latest/developerguide/testing-permissions.html
+ */
+export async function deniedTrials(kms: KmsConnection, metadata: KeyMetadata): Promise<readonly string[]> {
+  const { KeyId = '', KeyUsage: usage } = metadata;
+  const denied: string[] = [];
+  const ask = async <N extends OperationName>(operation: N, input: Input<N>): Promise<void> => {
+    await kms.call(operation, input, `find out whether kms:${operation} is allowed`, true).catch((error: unknown) => {
+      if (!(error instanceof KeyferryError)) throw error;
+      if (isDenied(error)) denied.push(`kms:${operation}`);
+    });
+  };
+  const [dry, Message] = [{ KeyId, DryRun: true }, new Uint8Array(CHALLENGE_BYTES)];
+  if (modelOf(metadata).class === 'private') await ask('GetPublicKey', { KeyId });
+  if (usage === 'ENCRYPT_DECRYPT') {
+    const input = { ...dry, EncryptionAlgorithm: encryptionOf(metadata) };
+    await ask('Encrypt', { ...input, Plaintext: Message });
+    await ask('Decrypt', { ...input, DryRunModifiers: ['IGNORE_CIPHERTEXT'] });
+  } else if (usage === 'SIGN_VERIFY') {
+    const input = { ...dry, Message, SigningAlgorithm: signingOf(metadata) };
+    await ask('Sign', input);
+    await ask('Verify', { ...input, Signature: Message });
+  } else if (usage === 'GENERATE_VERIFY_MAC') {
+    const input = { ...dry, Message, MacAlgorithm: macOf(metadata) };
+    await ask('GenerateMac', input);
+    await ask('VerifyMac', { ...input, Mac: Message });
+  } else await ask('DeriveSharedSecret', { ...dry, KeyAgreementAlgorithm: 'ECDH', PublicKey: Message });
+  return denied;
+}
+
 /** True if the key can reverse or confirm its own operation, for example decrypt what it has encrypted. */
 async function roundTrip(kms: KmsConnection, ref: KeyRef, metadata: KeyMetadata): Promise<boolean> {
   const KeyId = metadata.KeyId ?? '';
@@ -48,7 +92,7 @@ async function roundTrip(kms: KmsConnection, ref: KeyRef, metadata: KeyMetadata)
   const challenge = new Uint8Array(randomBytes(CHALLENGE_BYTES));
   switch (metadata.KeyUsage) {
     case 'ENCRYPT_DECRYPT': {
-      const EncryptionAlgorithm = metadata.KeySpec === 'SYMMETRIC_DEFAULT' ? 'SYMMETRIC_DEFAULT' : 'RSAES_OAEP_SHA_256';
+      const EncryptionAlgorithm = encryptionOf(metadata);
       const { CiphertextBlob } = await kms.callSeen(
         'Encrypt',
         { KeyId, EncryptionAlgorithm, Plaintext: challenge },
@@ -64,11 +108,7 @@ async function roundTrip(kms: KmsConnection, ref: KeyRef, metadata: KeyMetadata)
       return Plaintext !== undefined && Buffer.compare(Plaintext, challenge) === 0;
     }
     case 'SIGN_VERIFY': {
-      const SigningAlgorithm =
-        // Ed25519ph signs only hashes.
-        metadata.SigningAlgorithms?.find((name) => !/PKCS1|_PH_/.test(name)) ??
-        metadata.SigningAlgorithms?.[0] ??
-        SIGNING[metadata.KeySpec ?? ''];
+      const SigningAlgorithm = signingOf(metadata);
       if (SigningAlgorithm === undefined) throw unknownSpec(kms, ref, metadata);
       const message = { KeyId, SigningAlgorithm, Message: challenge, MessageType: 'RAW' } as const;
       const { Signature } = await kms.callSeen('Sign', message, what, NOT_READY);
@@ -76,7 +116,7 @@ async function roundTrip(kms: KmsConnection, ref: KeyRef, metadata: KeyMetadata)
       return SignatureValid === true;
     }
     case 'GENERATE_VERIFY_MAC': {
-      const MacAlgorithm = metadata.MacAlgorithms?.[0] ?? MAC[metadata.KeySpec ?? ''];
+      const MacAlgorithm = macOf(metadata);
       if (MacAlgorithm === undefined) throw unknownSpec(kms, ref, metadata);
       const message = { KeyId, MacAlgorithm, Message: challenge };
       const { Mac } = await kms.callSeen('GenerateMac', message, what, NOT_READY);

@@ -18,6 +18,7 @@ import {
   type CreationArguments,
   creationProblems,
   isCreationKnown,
+  keyPlan,
   readCreation,
 } from '../creation.ts';
 import { lastingDifferences } from '../differences.ts';
@@ -26,6 +27,7 @@ import { hashDifferences, isHmacSource, withHashOf } from '../hmac-keys.ts';
 import { newMark } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
 import { useDifferences } from '../lost-uses.ts';
+import { planKey } from '../planned-keys.ts';
 import { isPrepared } from '../prepared-keys.ts';
 import {
   closedKeyNotes,
@@ -83,7 +85,9 @@ async function obstacleOf(
   const creation = isCreationKnown(args) ? readCreation(kms, withHashOf(copy.metadata, args)) : null;
   const [difference] = creation === null ? [] : lastingDifferences(copy.metadata, creation);
   if (difference !== undefined) {
-    const remedy = 'Request the same, or tag that KMS key with keyferry:given-up, so that keyferry creates another one';
+    const remedy = args.like?.recordedKey?.isOfTwin
+      ? 'Request the same as for the other device that has this key'
+      : 'Request the same, or tag that KMS key with keyferry:given-up, so that keyferry creates another one';
     return { why: difference, remedy };
   }
   const { alias } = args;
@@ -164,6 +168,7 @@ async function previewOne(kms: KmsConnection, given: CreationArguments): Promise
   if (problems.length > 0)
     return [...problems.map((problem) => ({ ...block(problem), ...blockCause })), ...notes.map(note)];
   const copies = hmacCopies ?? (await copiesOf(kms, args));
+  if (isCreationKnown(args)) planKey(args.like, keyPlan(readCreation(kms, args)));
   const alias = copies.length > 0 ? undefined : args.alias;
   const target = alias === undefined ? null : await aliasTarget(kms, alias);
   const newAlias =

@@ -86,10 +86,12 @@ async function lookUp(
     if (isCopyOf(like, { metadata, tags }) || isOwner({ metadata, tags })) return byAlias;
   }
 
-  const owner = await kms.catalog.find(isOwner).catch((error: unknown) => {
+  const entries = await kms.catalog.all().catch((error: unknown) => {
     // An existing alias needs no permission to list the keys. KMS refuses the material of another key.
     if (metadata === null || !isDenied(error)) throw error;
+    return [];
   });
+  const owner = entries.find(isOwner);
   const current = owner ? await kms.describe(owner.metadata.KeyId ?? '') : null;
   return current === null ? byAlias : ['the id of the generation', current];
 }

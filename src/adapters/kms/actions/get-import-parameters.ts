@@ -16,6 +16,7 @@ import {
   rsaFromSpki,
   spkiSha256,
 } from '../../../primitives/keys/public-key.ts';
+import { WRAP_MECHANISMS } from '../../../primitives/keys/wrap-mechanism.ts';
 import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isHmacSource } from '../hmac-keys.ts';
@@ -38,6 +39,15 @@ interface ImportWrapping {
   readonly mechanism: ImportMechanism;
   readonly wrapping: WrappingSpec;
 }
+
+const OAEP_ROUTES = new WeakMap<KmsConnection, ImportWrapping>();
+
+/**
+ * Returns the last route with RSA-OAEP that this process has asked for. A key policy can demand both of its parts, with
+ * the condition keys kms:WrappingAlgorithm and kms:WrappingKeySpec.
+ */
+export const lastOaepRoute = (kms: KmsConnection): ImportWrapping =>
+  OAEP_ROUTES.get(kms) ?? { mechanism: 'rsa-oaep-sha256', wrapping: 'RSA_2048' };
 
 /** Returns null if the key is not an RSA key. */
 function wrappingBits(spki: Uint8Array): number | null {
@@ -146,6 +156,7 @@ export const getImportParameters = kmsAction({
     const route = { mechanism, wrapping };
     await checkRoute(kms, ref, route);
     const { spki, parameters } = await fetchParameters(kms, ref, route);
+    if (WRAP_MECHANISMS[mechanism].kind === 'rsa-oaep') OAEP_ROUTES.set(kms, route);
     const publicKey: PublicKey = { kind: 'public-key', pem: pemFromSpki(spki) };
     return done({
       public_key: publicKey,

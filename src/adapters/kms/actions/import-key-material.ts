@@ -15,7 +15,7 @@ import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { object, optional } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { disabledFindings, refuseDisabled } from '../disabled-keys.ts';
-import { isDenied, isNamed } from '../errors.ts';
+import { isNamed, nullIfDenied } from '../errors.ts';
 import {
   currentExpiry,
   type ExpiryIfLost,
@@ -131,10 +131,7 @@ async function materialFindings(
   metadata: KeyMetadata,
   asked: ExpiryRequest,
 ): Promise<readonly Finding[]> {
-  const materials = await materialsOf(kms, metadata).catch((error: unknown) => {
-    if (isDenied(error)) return null;
-    throw error;
-  });
+  const materials = await materialsOf(kms, metadata).catch(nullIfDenied);
   if (materials === null)
     return [block(`the expiry of each material is not known: allow the caller kms:ListKeyRotations`)];
   if (materials.some((material) => expiryFor(material, asked) === null))

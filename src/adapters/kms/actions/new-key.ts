@@ -15,6 +15,7 @@ import { changeableDifferences, lastingDifferences, sharingNote } from '../diffe
 import { isPendingDeletion, withSpec } from '../key-model.ts';
 import { ATTEMPT_TAG, asTagList, newMark, type OwnTags, ownTags, sourceDigest } from '../key-tags.ts';
 import { missingPermissions } from '../missing-permissions.ts';
+import { originTag } from '../origins.ts';
 
 export const GIVE_UP_KEY = {
   action: 'schedule-deletion',
@@ -93,12 +94,12 @@ async function lostMarks(kms: KmsConnection, keyId: string, attempt: string): Pr
 /** Sends CreateKey once, with the mark that the journal has for this call. */
 export async function sendCreateKey(
   kms: KmsConnection,
-  { expectation }: Pick<ActionCall, 'expectation'>,
+  { expectation, args, salt }: ActionCall<{ readonly like?: KeyRef }>,
   creation: Creation,
   own: Omit<OwnTags, 'attempt'>,
 ): Promise<{ readonly newKey: KeyMetadata; readonly violations: readonly Violation[] }> {
   const attempt = markerOf(expectation) ?? newMark(own.source);
-  const tags = { ...creation.tags, ...ownTags({ attempt, ...own }) };
+  const tags = { ...creation.tags, ...ownTags({ attempt, ...own }), ...originTag(args.like, salt) };
   const what = `create a KMS key${creation.description === '' ? '' : ` "${creation.description.slice(0, 60)}"`}`;
   const answer = await kms.call('CreateKey', { ...keyPlan(creation), Tags: asTagList(tags) }, what);
   const newKey = withSpec(answer.KeyMetadata ?? { KeyId: undefined });

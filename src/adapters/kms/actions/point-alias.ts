@@ -4,14 +4,15 @@
  * playbook names or that comes from the same source, unless `replace` is true.
  */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import type { ActionCall, ActionResult } from '../../../device/adapter.ts';
+import type { ActionCall, ActionResult, Finding } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, markerOf, note, routineNote } from '../../../device/kit/action.ts';
-import { key, permanent } from '../../../device/kit/arguments.ts';
+import { key, optionalKey, permanent } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { changes } from '../../../device/kit/predictions.ts';
+import { nameTaken } from '../../../device/kit/successors/kinds.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { sameFingerprint } from '../../../primitives/keys/fingerprint.ts';
 import { type LastingArgsOf, object, optional, required } from '../../../primitives/schema/shape.ts';
+import { kindProblem, objection, remedyFor, secondCopyProblem } from '../alias-conflicts.ts';
 import {
   aliasInPlace,
   aliasTarget,
@@ -24,11 +25,11 @@ import {
   newAliasProblems,
 } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
-import { isCopyOf } from '../earlier-copies.ts';
-import { fingerprintKey } from '../fingerprints.ts';
 import { SOURCE_TAG, sourceDigest } from '../key-tags.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
+import { plannedKeyOf } from '../planned-keys.ts';
 import { aliasOfKey } from '../prepared-keys.ts';
+import { copyAliases, previewReplicaAliases } from '../replica-aliases.ts';
 import { aliasShape, earlierAliasField, earlierAliasIn, likeField, text } from './arguments.ts';
 
 const NONE = 'none';
@@ -38,6 +39,9 @@ const input = object({
   'earlier-alias': earlierAliasField,
   key: key('The KMS key that the alias will point to'),
   like: likeField,
+  'successor-of': optionalKey(
+    'The old key, if the KMS key is its successor. With it, the plan knows whether the alias can move',
+  ),
   'previous-key': optional({
     kind: 'union',
     of: [{ kind: 'opaque', type: 'key' }, text('Key id')],
@@ -47,59 +51,23 @@ const input = object({
 });
 type Args = LastingArgsOf<typeof input>;
 
-type Salt = Uint8Array | null | undefined;
-
-/** The tags know a key pair only by its name, which another pair may have taken since. */
-async function hasOtherMaterial(
-  kms: KmsConnection,
-  { like }: Partial<Args>,
-  target: KeyMetadata,
-  salt: Salt,
-): Promise<boolean> {
-  const own = like?.locator.fingerprint;
-  if (!own || !salt || target.KeyState !== 'Enabled') return false;
-  const shown = await fingerprintKey(kms, target, salt, [own.method]);
-  return shown !== null && !sameFingerprint(own, shown);
-}
-
-/** Returns null if the alias may leave the key `target`. */
-async function objection(
-  kms: KmsConnection,
-  args: Partial<Args>,
-  target: KeyMetadata,
-  salt: Salt,
-): Promise<string | null> {
-  const { KeyId: id = '' } = target;
-  const { like, key, 'previous-key': previous } = args;
-  const previousId = typeof previous === 'string' ? previous : previous?.locator.id;
-  if (args.replace === true || previousId === id) return null;
-  const tags = await kms.catalog.tagsOf(id);
-  const theirs = tags[SOURCE_TAG];
-  const ownTags = like !== undefined || key === undefined ? {} : await kms.catalog.tagsOf(keyIdOf(kms, key));
-  const ours = like === undefined ? ownTags[SOURCE_TAG] : sourceDigest(like);
-  // Two successors of one key have different material, so data would be lost with the alias.
-  if (target.Origin === 'AWS_KMS' && theirs !== undefined)
-    return `it points to the key ${id}, which keyferry has generated as a successor`;
-  const isSameSource =
-    like === undefined ? theirs !== undefined && theirs === ours : isCopyOf(like, { metadata: target, tags });
-  if (isSameSource && target.Origin !== 'AWS_KMS') {
-    const isOther = await hasOtherMaterial(kms, args, target, salt);
-    return isOther ? `it points to the key ${id}, which has the material of an earlier key with this name` : null;
-  }
-  if (ours === undefined) {
-    return `it points to the key ${id}, which the playbook does not name as previous-key; like: would tell whether it has the same source`;
-  }
-  return `it points to the key ${id}, which is not the previous-key in the playbook, and which keyferry did not create from the same source key`;
-}
-
 const result = ({ alias, key }: Args, previous: string | null): ActionResult =>
   done({ alias, previous: previous ?? '', cut_over: cutOverOf(alias, key.locator.id, previous) });
 
-/** A prepared key keeps its aliases. The result names one of them for the mapping, and has nothing to undo. */
-async function resultOfPrepared(kms: KmsConnection, { key, like }: Args): Promise<ActionResult> {
-  const { KeyId: id = '', Arn: arn = '' } = await describeKey(kms, key);
-  const alias = await aliasOfKey(kms, id, like?.listedAlias);
-  return done({ ...(alias !== '' && { alias }), arn, previous: '' });
+/** A prepared key keeps its aliases, and its replica gets them. */
+async function previewPrepared(kms: KmsConnection, { key, like }: Partial<Args>): Promise<readonly Finding[]> {
+  // Only a multi-Region key can be a replica, and its id shows that without a call.
+  const known = key?.locator.id.startsWith('mrk-') ? await describeKey(kms, key) : undefined;
+  const findings = await previewReplicaAliases(kms, (key === undefined ? plannedKeyOf(like) : known) ?? {});
+  return findings.length > 0 ? findings : [{ level: 'duplicate', reason: 'it keeps its aliases', outputs: {} }];
+}
+
+/** The result names one of the aliases for the mapping, and has nothing to undo. */
+async function finishPrepared(kms: KmsConnection, { key, like }: Args): Promise<ActionResult> {
+  const metadata = await describeKey(kms, key);
+  await copyAliases(kms, metadata);
+  const alias = await aliasOfKey(kms, metadata.KeyId ?? '', like?.listedAlias);
+  return done({ ...(alias !== '' && { alias }), arn: metadata.Arn ?? '', previous: '' });
 }
 
 /** Returns the alias that a copy has kept since its source key was renamed, or an empty text. */
@@ -131,7 +99,7 @@ async function move(
   const why = await objection(kms, args, from, salt);
   if (why !== null) {
     throw kms.fail('device-refused', `${alias} was not moved: ${why}.`, {
-      hint: 'Set previous-key: to the key that the alias may leave, or set replace: true. Most playbooks have the input replace_alias for this.',
+      hint: 'Make a new plan, which names the remedies. In your own playbook, previous-key: names the key that the alias may leave.',
     });
   }
   await kms.callSeen('UpdateAlias', { AliasName: alias, TargetKeyId: keyId }, `point ${alias} to the key ${keyId}`);
@@ -158,9 +126,8 @@ export const pointAlias = kmsAction({
   async preview(kms, args, salt) {
     const { alias, key } = args;
     if (alias === undefined) return [];
-    if (args.like?.preparedKey !== undefined)
-      return [{ level: 'duplicate', reason: 'it keeps its aliases', outputs: {} }];
     try {
+      if (args.like?.preparedKey !== undefined) return await previewPrepared(kms, args);
       const kept = await aliasUnderFormerName(kms, args);
       if (kept !== '') return [aliasInPlace(kept)];
       const target = await aliasTarget(kms, alias);
@@ -172,20 +139,13 @@ export const pointAlias = kmsAction({
       if (target === null)
         return [...newAliasProblems(alias), ...(key === undefined ? [routineNote(`gets ${alias}`)] : change)];
       if (key?.locator.id === target.KeyId) return [aliasInPlace(alias)];
-      const usage = args.like?.listedUsage;
-      // UpdateAlias refuses a key with another usage.
-      if (usage !== undefined && target.KeyUsage !== undefined && target.KeyUsage !== usage)
-        return [
-          block(
-            `${alias} points to a key for ${target.KeyUsage}, and cannot move to one for ${usage}; delete that alias first`,
-          ),
-        ];
+      const next = key === undefined ? plannedKeyOf(args.like ?? args['successor-of']) : await describeKey(kms, key);
+      const problem = kindProblem(target, next) ?? (await secondCopyProblem(kms, args, target, salt));
+      if (problem !== null) return [nameTaken(`${alias} ${problem}`)];
       const isOpen = isLater(args, 'previous-key') || isLater(args, 'replace');
       const why = isOpen ? null : await objection(kms, args, target, salt);
       if (why === null) return [...change, note(`${alias} will leave the key ${target.KeyId}`)];
-      const remedy =
-        'give the key another alias with the column new-label in a list of keys; to move it anyway, set replace: true or -i replace_alias=true';
-      return [{ ...block(`${alias} will not be moved: ${why}; ${remedy}`), isNameTaken: true }];
+      return [nameTaken(`${alias} will not be moved: ${why}; ${await remedyFor(kms, args, target, salt)}`)];
     } catch (error) {
       if (error instanceof KeyferryError && error.code === 'permission-missing') return [block(error.message)];
       throw error;
@@ -198,7 +158,7 @@ export const pointAlias = kmsAction({
   },
   async perform(kms, call) {
     const { args } = call;
-    if (args.like?.preparedKey !== undefined) return await resultOfPrepared(kms, args);
+    if (args.like?.preparedKey !== undefined) return await finishPrepared(kms, args);
     const { alias } = args;
     const keyId = keyIdOf(kms, args.key);
     const recorded = markerOf(call.expectation);
@@ -228,7 +188,11 @@ export const pointAlias = kmsAction({
   },
   async reconcile(kms, call) {
     const { args } = call;
-    if (args.like?.preparedKey !== undefined) return applied(await resultOfPrepared(kms, args));
+    // The step can be repeated for a prepared key, so a missing alias means that it is not done.
+    if (args.like?.preparedKey !== undefined)
+      return (await previewPrepared(kms, args))[0]?.level === 'duplicate'
+        ? applied(await finishPrepared(kms, args))
+        : ABSENT;
     const { alias } = args;
     const recorded = markerOf(call.expectation);
     if (recorded === undefined) return ambiguous(`the journal does not say where ${alias} pointed`);

@@ -11,8 +11,9 @@ import { key, permanent } from '../../../device/kit/arguments.ts';
 import { leavesNothing } from '../../../device/kit/predictions.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { WRAP_MECHANISMS } from '../../../primitives/keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
-import { object } from '../../../primitives/schema/shape.ts';
+import { object, optional } from '../../../primitives/schema/shape.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { refuseDisabled } from '../disabled-keys.ts';
 import { isNamed } from '../errors.ts';
@@ -21,7 +22,8 @@ import { sameMaterial, sendImport } from '../import-call.ts';
 import { hasMaterial, importableSpec, specModel } from '../key-model.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
 import { deleteMaterial, isRawMaterial, materialsOf } from '../materials.ts';
-import { fetchParameters } from './get-import-parameters.ts';
+import { type ImportMechanism, WRAPPING_SPECS } from '../routes.ts';
+import { fetchParameters, lastOaepRoute } from './get-import-parameters.ts';
 
 const KIND = 'refused-material';
 
@@ -52,20 +54,23 @@ export function checkControl(kms: KmsConnection, control: RefusedMaterial | unde
   );
 }
 
-const WAY = { mechanism: 'rsa-oaep-sha256', wrapping: 'RSA_2048' } as const;
-
-function wrapRandom(spki: Uint8Array, { KeySpec: spec }: KeyMetadata, region: string): WrappedKey {
+function wrapRandom(
+  spki: Uint8Array,
+  mechanism: ImportMechanism,
+  { KeySpec: spec }: KeyMetadata,
+  region: string,
+): WrappedKey {
   const importable = importableSpec(spec);
   const length = (importable === undefined ? null : specModel(importable, region).materialBytes)?.least ?? 32;
   const bytes = publicEncrypt(
     {
       key: createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }),
       padding: constants.RSA_PKCS1_OAEP_PADDING,
-      oaepHash: 'sha256',
+      oaepHash: WRAP_MECHANISMS[mechanism].hash,
     },
     randomBytes(length),
   );
-  return { kind: 'wrapped-key', mechanism: WAY.mechanism, bytes: new Uint8Array(bytes), payload: null };
+  return { kind: 'wrapped-key', mechanism, bytes: new Uint8Array(bytes), payload: null };
 }
 
 /**
@@ -96,13 +101,20 @@ export const refuseOtherMaterial = kmsAction({
     summary: 'Check that a KMS key refuses other key material',
     predict: leavesNothing,
     effect: 'change',
-    input: object({ key: key('A symmetric or HMAC key that has its key material') }),
+    input: object({
+      key: key('A symmetric or HMAC key that has its key material'),
+      'wrapping-key-spec': optional({
+        kind: 'enum',
+        values: WRAPPING_SPECS,
+        description: 'Size of the wrapping key. Default: that of the last import',
+      }),
+    }),
     outputs: {
       refusal: permanent('artifact', 'The result of this check, for the argument control of confirm-material'),
     },
     deviceCalls: { DescribeKey: 1, GetParametersForImport: 1, ImportKeyMaterial: 1 },
   },
-  async perform(kms, { args: { key: ref } }) {
+  async perform(kms, { args: { key: ref, 'wrapping-key-spec': asked } }) {
     const ready = await kms.waitFor(async () => {
       const metadata = await describeKey(kms, ref);
       return hasMaterial(metadata) ? metadata : undefined;
@@ -114,10 +126,11 @@ export const refuseOtherMaterial = kmsAction({
       throw kms.fail('capability-missing', `the ${what} is asymmetric: compare its public key instead.`);
     }
     refuseDisabled(kms, ref, ready);
-    const { spki, parameters } = await fetchParameters(kms, ref, WAY);
+    const { mechanism, wrapping } = lastOaepRoute(kms);
+    const { spki, parameters } = await fetchParameters(kms, ref, { mechanism, wrapping: asked ?? wrapping });
     const [current = ready] = await materialsOf(kms, ready);
     try {
-      const otherImport = { ref, parameters, wrapped: wrapRandom(spki, ready, kms.region) };
+      const otherImport = { ref, parameters, wrapped: wrapRandom(spki, mechanism, ready, kms.region) };
       await sendImport(kms, otherImport, currentExpiry(current), sameMaterial(current));
     } catch (error) {
       if (!isNamed(error, 'IncorrectKeyMaterialException')) throw error;

@@ -26,6 +26,7 @@ import { isNamed } from '../errors.ts';
 import { importableSpec, isPendingDeletion, KEY_USAGES, labelOf, withSpec } from '../key-model.ts';
 import { ATTEMPT_TAG, asTagList, newMark, ownTags, SOURCE_TAG, tagProblems } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
+import { planKey } from '../planned-keys.ts';
 import {
   describePrimary,
   findReplica,
@@ -94,6 +95,8 @@ async function previewOne(kms: KmsConnection, args: Partial<Args>): Promise<read
   const problem = primaryProblem(primary) ?? (await rotatedProblem(kms, key));
   const obstacles = blocks(problem, ...problems, ...tagProblems(textMapOf(args.tags)));
   if (obstacles.length > 0) return obstacles;
+  const PrimaryKey = { Region: regionOf(key) };
+  planKey(args.like, { ...primary, MultiRegionConfiguration: { MultiRegionKeyType: 'REPLICA', PrimaryKey } });
   return [
     ...notes.map(note),
     note(replica === null ? `gets a replica in ${kms.region}` : `takes back ${name}, which an earlier run gave up`),

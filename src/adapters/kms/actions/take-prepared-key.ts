@@ -21,6 +21,7 @@ import {
   whyUnfit,
   withChoicesOf,
 } from '../prepared-keys.ts';
+import { deniedTrials } from './check-usable.ts';
 import { differenceNotes } from './new-key.ts';
 
 /** The key goes by the label of its source in messages, as a key that keyferry has created does. */
@@ -44,6 +45,14 @@ export function previewPrepared(
     if (obstacle !== null) return [block(obstacle)];
     const material = await unknownMaterialFindings(kms, metadata, args, salt);
     if (material.some(({ level }) => level === 'block')) return material;
+    // Nobody can take the import back, so a permission that the run needs after it must be there before.
+    const denied = hasMaterial(metadata) ? [] : await deniedTrials(kms, metadata);
+    if (denied.length > 0)
+      return [
+        block(
+          `keyferry could not prove its kms-key ${metadata.KeyId} after the import; allow the caller ${denied.join(' and ')} on that key`,
+        ),
+      ];
     const reason = `${kms.name} has its prepared key ${metadata.KeyId}`;
     const wayToAnother = 'to import it, name another KMS key in its cell under kms-key';
     return [

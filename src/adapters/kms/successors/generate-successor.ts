@@ -29,6 +29,7 @@ import {
   type Creation,
   type CreationArguments,
   creationProblems,
+  keyPlan,
   RIGHTS_FIELDS,
   readCreation,
 } from '../creation.ts';
@@ -39,6 +40,7 @@ import { hashDifferences, withHashOf } from '../hmac-keys.ts';
 import { importableSpec, KEY_USAGES, labelOf, modelOf } from '../key-model.ts';
 import { GIVEN_UP_TAG, newMark, successorDigest } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
+import { planKey } from '../planned-keys.ts';
 import { forgetPublicKeys } from './certificates.ts';
 import { differencesOf, type SuccessorSpec, successorSpec } from './successor-spec.ts';
 
@@ -96,7 +98,7 @@ async function resultOf(kms: KmsConnection, metadata: KeyMetadata, label?: strin
 }
 
 /** Says why an earlier successor cannot stand for the requested one, or returns null. It may be stronger. */
-function obstacleOf(earlier: EarlierCopy, { creation, described }: Successor): string | null {
+function obstacleOf(earlier: EarlierCopy, { creation, described }: Successor, like: KeyRef): string | null {
   const { metadata } = earlier;
   const { type, bits } = modelOf(metadata);
   // A longer HMAC key has another hash.
@@ -106,6 +108,7 @@ function obstacleOf(earlier: EarlierCopy, { creation, described }: Successor): s
   const there = `it has a successor already: the KMS key ${metadata.KeyId}, which`;
   if ('why' in earlier) return `${there} ${earlier.why}. ${earlier.remedy}`;
   if (difference === undefined) return null;
+  if (like.recordedKey?.isOfTwin) return `${there} ${difference}. Request the same as for the other device`;
   return `${there} ${difference}. Request the same, or tag that key with ${GIVEN_UP_TAG} if no data needs it`;
 }
 
@@ -114,12 +117,13 @@ async function findingsFor(kms: KmsConnection, args: Args, wanted: Described | s
   const [earlier] = await earlierSuccessors(kms, args.like);
   const successor = successorOf(kms, args, wanted, earlier?.metadata);
   if (earlier === undefined) {
+    planKey(args.like, keyPlan(successor.creation));
     const ids =
       args.like.newName?.id === undefined ? [] : ['AWS KMS chooses the id of its successor, so new-id has no effect'];
     const notes = [...successor.notes, ...ids].map(note);
     return [successorNote(successor.described), ...notes, ...closedKeyNotes(kms)];
   }
-  const obstacle = obstacleOf(earlier, successor);
+  const obstacle = obstacleOf(earlier, successor, args.like);
   if (obstacle !== null) return [block(obstacle)];
   const { metadata } = earlier;
   const label = await storedLabel(kms, metadata);
@@ -153,7 +157,7 @@ function generating<Own extends Args>(describe: Describe<Own>) {
       const [earlier] = await earlierSuccessors(kms, args.like);
       const successor = successorOf(kms, args, describe(kms, args), earlier?.metadata);
       if (earlier === undefined) return { expectation, already: null };
-      const obstacle = obstacleOf(earlier, successor);
+      const obstacle = obstacleOf(earlier, successor, args.like);
       if (obstacle !== null)
         throw kms.fail('device-refused', `no second successor was generated, because ${obstacle}.`);
       const { metadata } = earlier;

@@ -204,17 +204,17 @@ describe('keys that the journal knows', () => {
 
 describe('a key whose policy denies access to the caller', () => {
   it.each([
-    ['DescribeKey', 'AccessDeniedException'],
-    ['ListResourceTags', 'AccessDeniedException'],
-    ['DescribeKey', 'NotAuthorized'],
-  ])('is left out of lists, while other keys are listed: %s, %s', async (operation, name) => {
+    ['DescribeKey', 'AccessDeniedException', 2],
+    ['ListResourceTags', 'AccessDeniedException', 4],
+    ['DescribeKey', 'NotAuthorized', 2],
+  ])('is left out of lists unless only its tags are denied: %s, %s', async (operation, name, listed) => {
     let isClosed = false;
     const { device } = await openStubbedKms({
       stub: async (asked, nth) => (isClosed && asked === operation && nth % 2 === 0 ? refusal(name) : null),
     });
     for (const label of ['a', 'b', 'c', 'd']) await createdKey(device, { like: sourceKey({ label }) });
     isClosed = true;
-    expect(await inventory(device)).toBe(2);
+    expect(await inventory(device)).toBe(listed);
     isClosed = false;
     expect(await inventory(device)).toBe(4);
     await device.close();
