@@ -136,8 +136,8 @@ test('twins share their successor', async () => {
   await replace('source');
   for (const _ of [1, 2]) await replace('twin');
   expect(await keyIds(kms)).toHaveLength(1);
-  const { items } = await fixture.json<{ items: { finding: string }[] }>(5, 'check', '--items', '-m', 'twin.yaml');
-  expect(items).toEqual([expect.objectContaining({ finding: 'XX' })]);
+  const { items } = await fixture.json<{ items: { reason: string }[] }>(5, 'check', '--items', '-m', 'twin.yaml');
+  expect(items).toEqual([expect.objectContaining({ reason: expect.stringMatching(/^its successor on target/) })]);
 });
 
 test('the plan blocks an alias that cannot move to a key of another type or usage', async () => {
@@ -162,7 +162,8 @@ test('the plan blocks an alias that cannot move to a key of another type or usag
 test('both devices can go in the end', async () => {
   const kms = await servedTarget();
   const fixture = await new Twins(kms).create(TYPES);
-  const lines = 'to: target\nescrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna" }';
+  const inputs = { wrapping_bits: 2048, elsewhere: 'nothing, says Anna', allow_lost: 'sign,verify,wrap,unwrap' };
+  const lines = `to: target\nescrow: spare\ninputs: ${JSON.stringify(inputs)}`;
   for (const device of ['source', 'twin']) {
     fixture.write(`${device}.yaml`, `keyferry: 1\nmigration: ${device}\nfrom: ${device}\n${lines}\n`);
     await fixture.migrate(0, '-m', `${device}.yaml`);
