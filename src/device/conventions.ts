@@ -6,6 +6,8 @@ export interface Conventions {
   readonly hasUsers?: true;
   /** True if several keys can have one label, by which applications search. Every PKCS#11 token allows that. */
   readonly allowsEqualLabels?: true;
+  /** True if the actions give a new key the PKCS#11 name of the old one, in a meta object. */
+  readonly hasMetaObjects?: true;
   /** True if a key has one usage, and an HMAC key has one hash, which nobody can change. */
   readonly hasFixedPurpose?: true;
   /** True if the device never gives imported material back, although it can lose that material or let it expire. */

@@ -112,7 +112,7 @@ export async function missedApplicationName(
   { record, bound }: OldKey,
   copy: CopyDescription,
 ): Promise<string | undefined> {
-  if (record.rights === undefined) return undefined;
+  if (record.pkcs11Name === undefined && record.rights === undefined) return undefined;
   const { locator, pkcs11Name: wanted = {} } = record;
   const [name, state] = [valueIn(await copy.name()), valueIn(await copy.uses())];
   if (name === undefined || (name.id === undefined && state?.rights === undefined)) return undefined;

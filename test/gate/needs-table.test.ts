@@ -273,23 +273,24 @@ test('the verdict shows a label that no list has chosen', async () => {
   expect(await renamed({ newNameOf: () => ({ label: 'shop' }) })).toHaveProperty('renamed', undefined);
 });
 
-test('the verdict says if a copy lacks the name in the meta object of its key', async () => {
+test('a copy that lacks the name in the meta object of its key keeps that key', async () => {
   const answer = (name: Partial<Key>, choices?: World['choices']) => {
     const world = { ...worldWith('aes'), choices };
     source({ pkcs11Name: { label: labelHex('shop'), id: '0a0b0c' } })(world);
     copy(name)(world);
-    return answerOf('key', world, 'device');
+    return answerOf('name', world, 'device');
   };
-  const warnings = [expect.stringContaining('as "shop" with id 0a0b0c, but the new key on new is')];
-  expect(await answer({})).toMatchObject({ state: 'met', renamed: { key: 'shop', label: 'orders' }, warnings });
-  expect(await answer({ label: 'shop' })).toMatchObject({ warnings });
-  expect(await answer({ label: 'shop', id: '0a0b0c' })).not.toHaveProperty('warnings');
+  const open = { state: 'open', reason: expect.stringContaining('as "shop" with id 0a0b0c, but the new key on new') };
+  expect(await answer({})).toMatchObject(open);
+  expect(await answer({ label: 'shop' })).toMatchObject(open);
+  expect(await answer({ label: 'shop', id: '0a0b0c' })).toHaveProperty('state', 'met');
   const newNameOf = () => ({ label: 'store' });
-  expect(await answer({ label: 'store', id: '0a0b0c' }, { newNameOf })).not.toHaveProperty('warnings');
+  expect(await answer({ label: 'store', id: '0a0b0c' }, { newNameOf })).toHaveProperty('state', 'met');
 });
 
 test.each([cloudhsm, kms, vault as Adapter, yubihsm])('records know what the adapter $name declares', (adapter) => {
-  const { rsaPaddings, refusesPkcs1InFipsMode, allowsEqualLabels, ...declared } = adapter.conventions ?? {};
+  const { rsaPaddings, refusesPkcs1InFipsMode, allowsEqualLabels, hasMetaObjects, ...declared } =
+    adapter.conventions ?? {};
   const { isToken, ...recorded } = recordedConventions({ adapter: adapter.name });
   expect(recorded).toEqual(declared);
 });

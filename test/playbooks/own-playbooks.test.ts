@@ -15,6 +15,8 @@ const withWhere = (condition: string) => MAIN.replace('key.class == "secret"', c
 const comparing = (source: string, target: string) =>
   MAIN.replace(COMPARED, `source: "\${{ ${source} }}", target: "\${{ ${target} }}"`);
 const withTags = (tags: string) => shipped('to-kms').replace('"${{ inputs.tags }}"', tags);
+const forPkcs11 = (text: string) =>
+  text.replace('target: key-target', 'target: pkcs11').replaceAll(/^ +domains: .*\n/gm, '');
 const withoutFinally = (text: string) => text.replace(/^finally:.*?\n\n/ms, '');
 
 function withPlaybook(text: string) {
@@ -160,7 +162,7 @@ describe('the plan', () => {
     expect((await fixture.keyferry('migrate', '--dry-run')).stdout).not.toContain('Created on');
 
     const renaming = shipped('to-hsm').replace('      unwrapping-key:', '      label: "prod-${{ key.label }}"\n$&');
-    fixture.write('mine.yaml', renaming.replace('target: key-target', 'target: pkcs11'));
+    fixture.write('mine.yaml', forPkcs11(renaming));
     fixture.describe('playbooks: { move: ./mine.yaml }\napproval: { quorum: 1 }');
     const effect = 'Created on target: 2 secret keys (prod-app-0001, ';
     const { stdout } = await fixture.keyferry('migrate', '--out', 'saved.plan', '--html', 'plan.html', '--items');
@@ -264,10 +266,7 @@ test("a wrapping key with other uses is left to the vendor's tool, and is still 
   const fixture = await forgettingFinally();
   const change = '{ key: "${{ steps.pair.private_key }}", name: decrypt, value: true }';
   const last = `finally:\n  - do: target.set-attribute\n    with: ${change}\n`;
-  fixture.write(
-    'mine.yaml',
-    `${withoutFinally(shipped('to-hsm')).replace('target: key-target', 'target: pkcs11')}\n${last}`,
-  );
+  fixture.write('mine.yaml', `${forPkcs11(withoutFinally(shipped('to-hsm')))}\n${last}`);
   const { stdout, stderr } = await fixture.keyferry('run', 'mine.yaml', '--yes');
   expect(stdout, stderr).toContain("delete it with the vendor's tool");
   for (let run = 0; run < 2; run += 1) await fixture.json('run', 'to-hsm', '-i', 'prefix=none', '--yes');

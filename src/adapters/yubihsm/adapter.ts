@@ -11,7 +11,7 @@ export const yubihsm: Adapter = {
   name: 'yubihsm',
   summary: 'YubiHSM 2 (connector)',
   provides: ['kek-holder', 'key-source', 'key-target', 'key-holder', 'key-store', 'key-generator'],
-  conventions: { allowsEqualLabels: true, rsaPaddings: RSA_PADDINGS },
+  conventions: { allowsEqualLabels: true, hasMetaObjects: true, rsaPaddings: RSA_PADDINGS },
   drivers: {
     connector: {
       settings: CONNECTOR_SETTINGS,

@@ -6,7 +6,7 @@
  * | the key, or it has the name that somebody has chosen | met |
  * | nothing, because one of the two keys was renamed | met, and the verdict shows the present name |
  * | nothing, and the material is there under the name of another old key | open until it has a copy of its own |
- * | nothing, because the name is in a meta object of the old YubiHSM | open until the new key has that name |
+ * | nothing, because the name is in a meta object of the old device | open until the new key has that name |
  * | another key, alone or beside the copy | open until the name is corrected |
  *
  * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an equal id,

@@ -3,6 +3,7 @@
  * successor on a PKCS#11 device gets that name. For a key in a service, the plan says that the name stays behind.
  */
 import { isKind } from '../../device/adapter.ts';
+import { conventionsOf } from '../../device/conventions.ts';
 import { applicationName } from '../../primitives/keys/application-name.ts';
 import { type KeyRecord, labelText, locatorName, renamed } from '../../primitives/keys/key-record.ts';
 import { isEscrow } from '../../records/plans/model.ts';
@@ -37,7 +38,7 @@ export function withApplicationNames(
     const { record } = source;
     if (record.pkcs11Name?.isUnreadable) return { ...candidate, note: UNREADABLE };
     // The action writes a meta object there, and says so itself.
-    if (isKind(target.settings, 'yubihsm')) return candidate;
+    if (conventionsOf(target.settings).hasMetaObjects) return candidate;
     const known = `applications know it through PKCS#11 as ${nameInWords(record)}`;
     if (!isNaming) return { ...candidate, note: `${known}, and it does not get that name on ${target.settings.name}` };
     const arrival = gate?.ledger

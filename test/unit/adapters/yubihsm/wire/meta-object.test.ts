@@ -9,7 +9,7 @@ const decode = (hex: string) => decodeMetaObject(Buffer.from(hex.replaceAll(' ',
 test.each([
   ['', {}],
   ['01 0003 aabbcc', { id: 'aabbcc' }],
-  ['04 0001 62 02 0001 61 03 0001 ff 01 0000', { label: '61', publicLabel: '62' }],
+  ['04 0001 62 02 0001 61 03 0001 ff 01 0000', { label: '61', publicId: 'ff', publicLabel: '62' }],
 ])('a meta object with the items %j is read', (items, name) => {
   expect(decode(`${HEAD} ${items}`)).toEqual({ target: { type: 3, id: 0x1a2b, sequence: 5 }, name });
 });
