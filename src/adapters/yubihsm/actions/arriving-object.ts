@@ -47,7 +47,7 @@ export function arrivingObject(hsm: YubiHsm, args: ArrivingArguments): ArrivingO
     type: objectTypeFor(locator),
     algorithm: algorithmFor(args),
     label: args.label === undefined ? locator.label : labelHex(args.label),
-    domains: inheritedDomains(hsm, args, args['wrapped-key']?.payload?.rights),
+    domains: inheritedDomains(hsm, args),
     capabilities: rights?.capabilities ?? null,
     id: objectIdOf(args.id ?? (args['new-id'] === true ? '' : locator.id)),
     missingUses: rights?.missingUses ?? [],

@@ -172,7 +172,7 @@ export const unwrapKey = yubihsmCreation({
     if (refusal !== undefined) throw hsm.fail(refusal.code, `nothing can be unwrapped: ${refusal.reason}.`);
     const [reason] = requestProblems(hsm, request);
     if (reason !== undefined) throw hsm.fail('capability-missing', `${reason}.`);
-    requireDomains(hsm, call, payload?.rights);
+    requireDomains(hsm, call);
     const { type } = request;
     return await hsm.call(
       putRsaWrappedKey,

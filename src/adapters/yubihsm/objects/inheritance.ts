@@ -13,6 +13,7 @@ import {
   type RestrictionName,
   withoutRestrictions,
 } from '../../../primitives/keys/restrictions.ts';
+import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { domainsMask, domainsText } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 import { restrictionsOf } from './properties.ts';
@@ -21,28 +22,25 @@ import { rightsFromText } from './rights.ts';
 
 export interface Inheriting {
   readonly like?: KeyRef | undefined;
+  readonly 'wrapped-key'?: WrappedKey | undefined;
   readonly domains?: string | undefined;
   readonly 'allow-lost'?: string | undefined;
 }
 
 /** Returns 0 if neither the playbook nor the old key names a domain that this login can give. */
-function namedDomains(
-  { authority }: YubiHsm,
-  { like, domains = '' }: Inheriting,
-  rights = like?.record?.rights,
-): number {
+function namedDomains({ authority }: YubiHsm, { like, domains = '', 'wrapped-key': wrapped }: Inheriting): number {
   if (domains === 'all') return authority.domains;
-  return domainsMask(domains) ?? (rightsFromText(rights)?.domains ?? 0) & authority.domains;
+  const old = rightsFromText(wrapped?.payload?.rights ?? like?.record?.rights);
+  return domainsMask(domains) ?? (old?.domains ?? 0) & authority.domains;
 }
 
-/** `rights` are those of the old key, if its record does not have them. */
-export const inheritedDomains = (hsm: YubiHsm, args: Inheriting, rights?: string): number =>
-  namedDomains(hsm, args, rights) || hsm.authority.domains;
+export const inheritedDomains = (hsm: YubiHsm, args: Inheriting): number =>
+  namedDomains(hsm, args) || hsm.authority.domains;
 
 /** Every application in a domain of a key can use that key, so keyferry never chooses among several domains. */
-function domainQuestion(hsm: YubiHsm, args: Inheriting, rights?: string): Finding | null {
+function domainQuestion(hsm: YubiHsm, args: Inheriting): Finding | null {
   const values = domainsText(hsm.authority.domains).split(',');
-  if (values.length === 1 || namedDomains(hsm, args, rights) !== 0) return null;
+  if (values.length === 1 || namedDomains(hsm, args) !== 0) return null;
   const fact = `the login of ${hsm.name} has ${values.length} domains, and every application in a domain of the new key can use it`;
   return {
     ...block(`${fact}; name those of its applications, for example with -i domains=${values[0]}`),
@@ -51,8 +49,8 @@ function domainQuestion(hsm: YubiHsm, args: Inheriting, rights?: string): Findin
 }
 
 /** For the run. Throw-away keys protect nothing, so they take the domains of the login. */
-export function requireDomains(hsm: YubiHsm, { args, mark }: ActionCall<Inheriting>, rights?: string): void {
-  const question = mark?.isTemporary === true ? null : domainQuestion(hsm, args, rights);
+export function requireDomains(hsm: YubiHsm, { args, mark }: ActionCall<Inheriting>): void {
+  const question = mark?.isTemporary === true ? null : domainQuestion(hsm, args);
   if (question !== null) throw hsm.fail('argument-invalid', `no key was created, because ${question.reason}.`);
 }
 

@@ -55,7 +55,7 @@ describe('get-random', () => {
 });
 
 describe('import-key and put-symmetric-key', () => {
-  const args = { material: clear(), label: 'escrow', extractable: true };
+  const args = { material: clear(), label: 'escrow', domains: '1', extractable: true };
 
   it.each(['import-key', 'put-symmetric-key'])('%s puts a key and compares it with its bytes', async (action) => {
     const device = await open();
@@ -177,7 +177,7 @@ describe('export-key', () => {
 
   it('gives the key that was put, and leaves no wrap key behind', async () => {
     const device = await open();
-    const key = await make(device, { material: clear(), ...exportable }, { action: 'import-key' });
+    const key = await make(device, { material: clear(), domains: '1', ...exportable }, { action: 'import-key' });
     const [why, ...more] = await findingsOf(device, 'export-key', { key });
     expect([why, more]).toEqual([expect.stringMatching(/^note: in plaintext on this computer/), []]);
     const material = await exported(device, key);

@@ -375,7 +375,7 @@ describe('unwrap-key', () => {
     });
     const unwrapper = pair.outputs.private_key as KeyRef;
     const wrapped = await wrapFor(target, unwrapper, new Uint8Array(32).fill(7));
-    const args = { 'wrapped-key': wrapped, 'unwrapping-key': unwrapper, like: FOREIGN };
+    const args = { 'wrapped-key': wrapped, 'unwrapping-key': unwrapper, like: FOREIGN, domains: '1' };
     expect((await target.differences?.('unwrap-key', [args]))?.flat()).toContainEqual({
       object: 'key',
       attribute: 'wrap',
@@ -405,7 +405,10 @@ describe('unwrap-key', () => {
     });
     const unwrapper = pair.outputs.private_key as KeyRef;
     const wrapped = await wrapFor(target, unwrapper, new Uint8Array(32).fill(7));
-    const call = { action: 'unwrap-key', args: { 'wrapped-key': wrapped, 'unwrapping-key': unwrapper, like: FOREIGN } };
+    const call = {
+      action: 'unwrap-key',
+      args: { 'wrapped-key': wrapped, 'unwrapping-key': unwrapper, like: FOREIGN, domains: '1' },
+    };
     const { expectation } = await target.expect(call, null);
     expect((await refusalOf(target.perform({ ...call, expectation }))).outcome).toBe('unknown');
     // After a crash the wrapped key is not at hand any more.
@@ -459,7 +462,7 @@ describe('unwrap-key', () => {
       args: { purpose: 'wrapping', label: 'route', 'modulus-bits': 2048 },
     });
     const wrapped = await wrapFor(target, pair.outputs.private_key as KeyRef, new Uint8Array(32));
-    const args = { 'unwrapping-key': pair.outputs.private_key, like: FOREIGN };
+    const args = { 'unwrapping-key': pair.outputs.private_key, like: FOREIGN, domains: '1' };
     const perform = (more: object) => refusalOf(target.perform({ action: 'unwrap-key', args: { ...args, ...more } }));
     expect((await perform({ 'wrapped-key': { ...wrapped, payload: null } })).message).toContain('how long');
     const bare = { class: 'secret', type: 'aes', bits: 256 };
