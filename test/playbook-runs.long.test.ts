@@ -568,7 +568,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
   'external-cmk.yaml': async (fixture) => {
     withTokens(fixture);
     const role = (name: string): string => `arn:aws:iam::123456789012:role/${name}`;
-    const roles = ['-i', `administrators=${role('admin')}`, '-i', `users=${role('ebs')}`];
+    const roles = ['-i', `administrators=${role('admin')}`, '-i', `users=${role('ebs')}`, '-i', 'domains=1'];
     expect((await fixture.keyferry('run', 'external-cmk.yaml', '--yes', ...roles)).code).toBe(2);
     await fixture.run('external-cmk.yaml', ...roles, '--allow-plaintext');
     const listed = (await fixture.json('keys', 'token')).keys as Record<string, unknown>[];

@@ -22,7 +22,7 @@ test.each([
   expect(readdirSync(cwd).sort()).toEqual(['devices.yaml', 'migration.yaml']);
   const [fill = ''] = /simulator fill .* --count /.exec(stdout) ?? [];
   expect((await keyferry(`${fill}1`)).code).toBe(0);
-  expect(await keyferry('migrate --dry-run')).toMatchObject({
+  expect(await keyferry(`migrate --dry-run${to === 'yubihsm' ? ' -i domains=1' : ''}`)).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('1 key will move'),
   });

@@ -258,7 +258,7 @@ async function play({ put, loses = {}, stays = [] }: Sample, target: Target): Pr
   const outcome = await asAdministrator(fixture, put);
   const describe = (words: readonly string[]): void => {
     const inputs = {
-      wrapping_bits: 2048,
+      ...(target !== 'vault' && { wrapping_bits: 2048 }),
       elsewhere: 'nothing, says Anna',
       without_csr: true,
       allow_lost: words.join(),
@@ -268,7 +268,7 @@ async function play({ put, loses = {}, stays = [] }: Sample, target: Target): Pr
   };
   const migrate = async (...args: readonly string[]): Promise<MigrationDocument> => {
     const { stdout, stderr } = await fixture.keyferry('migrate', '--json', ...args);
-    const result: MigrationDocument = JSON.parse(stdout);
+    const result: MigrationDocument = JSON.parse(stdout || '{}');
     expect(result.state, stdout + stderr).toMatch(/^(planned|done|waiting|blocked)$/);
     return result;
   };

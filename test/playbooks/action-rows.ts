@@ -359,7 +359,7 @@ const YUBIHSM: readonly ActionRow[] = [
         step(
           'key',
           'token.import-key',
-          { material: ref('steps.random.material'), type: 'aes', label: 'imported' },
+          { material: ref('steps.random.material'), type: 'aes', label: 'imported', domains: '1' },
           PLAINTEXT,
         ),
         step('pair', 'token.generate-ec-key-pair', { curve: 'P-256', label: 'pair' }),

@@ -255,6 +255,7 @@ export function writeMigration(fixture: Fixture, papers: Papers): void {
     subject: 'CN={label}',
     // Shorter wrapping keys save time. The playbooks for other targets do not have this input.
     ...((hasEscrow || !isService(fixture.kindOf('target'))) && { wrapping_bits: 2048 }),
+    ...(fixture.kindOf('target') === 'yubihsm' && fixture.kindOf('source') !== 'yubihsm' && { domains: 'all' }),
     ...(isStated && { elsewhere: STATEMENT }),
     ...(papers.isStatedUnused && { unused: UNUSED }),
     ...(consent.length > 0 && { allow_lost: consent.join(',') }),

@@ -108,8 +108,9 @@ describe('keys in plaintext', () => {
     writeFileSync(join(dir, 'make.yaml'), head + make('payments-1') + make('payments-2'));
     expect((await fixture.run(['run', 'make.yaml', '--yes'])).code).toBe(0);
     for (const playbook of ['yubihsm-to-kms-symmetric', 'external-cmk']) {
-      await fixture.run(['plan', shipped(playbook), '--json', '--out', `${playbook}.plan`]);
-      const run = await fixture.run(['run', shipped(playbook), ...ALLOWED, '--json']);
+      const named = [shipped(playbook), ...(playbook === 'external-cmk' ? ['-i', 'domains=1'] : [])];
+      await fixture.run(['plan', ...named, '--json', '--out', `${playbook}.plan`]);
+      const run = await fixture.run(['run', ...named, ...ALLOWED, '--json']);
       expect(lastJson(run), run.stderr).toMatchObject({ state: 'done', leftovers: [] });
       for (const args of [['status', '--items', '--json'], ['report', '--format', 'json'], ['verify']])
         await fixture.run(args);

@@ -243,7 +243,7 @@ describe('a copy that expires in KMS', () => {
 
     await fixture.json('run', 'kms-reimport', '--yes', '--device', 'cluster=spare');
     expect(await days()).toEqual([90]);
-    await fixture.json('run', 'external-cmk', '--yes', '--allow-plaintext', '-i', 'expires=10d');
+    await fixture.json('run', 'external-cmk', '--yes', '--allow-plaintext', '-i', 'expires=10d', '-i', 'domains=1');
     const renewal = [
       'run',
       'kms-reimport',

@@ -2,7 +2,7 @@
  * A folder with a migration, and the people around it: approvers, a certificate authority, and the owner of the data.
  */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
-import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll } from 'vitest';
 import type { MigrationDocument } from '../../../src/operations/report/documents.ts';
@@ -53,7 +53,17 @@ export class MigrationFixture {
 
   /** Writes migration.yaml with these further lines. */
   describe(lines: string): void {
-    this.write('migration.yaml', `keyferry: 1\nmigration: leave\nfrom: source\nto: target\n${lines}\n`);
+    this.write('migration.yaml', `keyferry: 1\nmigration: leave\nfrom: source\nto: target\n${this.#withDomains(lines)}\n`);
+  }
+
+  /** The login of a simulated YubiHSM has all domains, so the plan asks which of them a key from elsewhere gets. */
+  #withDomains(lines: string): string {
+    const devices = readFileSync(join(this.dir, 'devices.yaml'), 'utf8');
+    const isYubiHsm = (name: string): boolean => devices.includes(`  ${name}: { adapter: yubihsm`);
+    const isAsked = !isYubiHsm('source') && (isYubiHsm('target') || (isYubiHsm('spare') && /^escrow:/m.test(lines)));
+    if (!isAsked || lines.includes('domains')) return lines;
+    if (!/^inputs:/m.test(lines)) return `${lines}\ninputs: { domains: all }`;
+    return lines.replace(/^inputs: \{/m, '$& domains: all,').replace(/^inputs:$/m, '$&\n  domains: all');
   }
 
   keyferry(...args: readonly string[]): Promise<Said> {

@@ -262,7 +262,7 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   },
   'external-cmk.yaml': {
     prepare: withTokens,
-    args: ['-i', `administrators=${role('admin')}`, '-i', `users=${role('ebs')}`, '--allow-plaintext'],
+    args: ['-i', `administrators=${role('admin')}`, '-i', `users=${role('ebs')}`, ...IN_DOMAIN_1, '--allow-plaintext'],
   },
   ...Object.fromEntries(
     HANDOVER.map(([playbook]) => [
@@ -406,12 +406,13 @@ const pairsToYubiHsm = (fixture: PlaybookFixture): Promise<void> =>
 export const RUNS_ON_YUBIHSM: typeof PLAYBOOK_RUNS = {
   'replace-keys.yaml': {
     prepare: (fixture) => toYubiHsm(fixture, 'generate-key, with: { type: aes, bits: 256'),
+    args: IN_DOMAIN_1,
   },
-  'replace-signing-keys.yaml': { prepare: pairsToYubiHsm, args: REQUESTING },
+  'replace-signing-keys.yaml': { prepare: pairsToYubiHsm, args: [...REQUESTING, ...IN_DOMAIN_1] },
   'store-certificates.yaml': {
     prepare: async (fixture) => {
       await pairsToYubiHsm(fixture);
-      await fixture.json('run', 'replace-signing-keys.yaml', '--yes', ...REQUESTING);
+      await fixture.json('run', 'replace-signing-keys.yaml', '--yes', ...REQUESTING, ...IN_DOMAIN_1);
       const authority = new CertificateAuthority(join(fixture.dir, 'authority'));
       fixture.write('answer.pem', authority.issue(join(fixture.dir, 'requests/payments-0100.csr')));
     },
