@@ -1,10 +1,15 @@
 /** Keys that were made through Yubico's PKCS#11 module keep the names by which applications know them. */
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';
+import { CAPABILITY_NAMES } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { metaContent, opaqueContents, putCertificates, putName, putSigner } from '../support/yubihsm/stored-objects.ts';
 import { aSigner, asAdministrator, WITHOUT_SWITCH_OFF } from '../support/yubihsm/working-keys.ts';
 import type { DeviceClient } from '../support/yubihsm/yubihsm-device-client.ts';
+import { putLoginKey } from '../support/yubihsm/yubihsm-login-key.ts';
 
 const LONG_ID = '00112233445566778899aabbccddeeff';
 
@@ -95,4 +100,65 @@ test('a meta object of an earlier key, and one that is damaged, stop no move', a
   );
   expect([code, screen.includes('Blocked')]).toEqual([4, false]);
   expect(await fixture.labels('target')).toEqual(['second', 'third']);
+});
+
+async function towardsYubiHsm(settings: string): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm', settings));
+  await asAdministrator(fixture, async (client) => {
+    await client.create(...aSigner('tmp-1', 1));
+    await putName(client, 'asymmetric-key', 1, 'long-id', 'release');
+  });
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
+  return fixture;
+}
+
+const targetOf = ({ dir }: MigrationFixture) => ({ dir, device: 'target' });
+
+test.each(['put-rsa-wrapped-key', 'put-opaque'])(
+  'a lost reply to %s leaves one meta object with the sequence of the copy',
+  async (command) => {
+    // The throw-away key comes first.
+    const nth = command === 'put-opaque' ? 1 : 2;
+    const fixture = await towardsYubiHsm(`, faults: [{ command: ${command}, kind: lose-reply, nth: ${nth} }]`);
+    await asAdministrator(targetOf(fixture), async (client) => {
+      await client.create(...aSigner('earlier', 1));
+      await client.remove('asymmetric-key', 1);
+    });
+    await fixture.migrate(7);
+    fixture.write('devices.yaml', `devices:\n${simulated('source', 'yubihsm')}${simulated('target', 'yubihsm')}`);
+    await fixture.migrate(0);
+    await asAdministrator(targetOf(fixture), async (client) => {
+      const copy = await client.info('asymmetric-key', 1);
+      expect([copy.sequence, await opaqueContents(client)]).toEqual([1, [metaContent(copy, ['long-id', 'release'])]]);
+    });
+  },
+);
+
+test('a copy without its name keeps the old key until somebody sets the name, or accepts the loss', async () => {
+  const fixture = await towardsYubiHsm(', authentication-key: "0002"');
+  const capabilities = CAPABILITY_NAMES.filter((name) => name !== 'put-opaque');
+  await putLoginKey(join(fixture.dir, 'simulated/target'), { capabilities, delegated: CAPABILITY_NAMES });
+  expect((await fixture.migrate(4)).check?.counts).toEqual({ 'other-name': 1 });
+
+  const consenting = MigrationFixture.copyOf(fixture.dir);
+  consenting.describe('inputs: { wrapping_bits: 2048, allow_lost: name }');
+  await consenting.migrate(0);
+  await asAdministrator(targetOf(fixture), (client) => putName(client, 'asymmetric-key', 1, 'long-id', 'release'));
+  await fixture.json(0, 'check');
+});
+
+test('a certificate that has lost its long label keeps the old key, and migrate names it again', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
+  await asAdministrator(fixture, async (client) => {
+    await putCertificates(client, 1, (await putSigner(client, 1))[0].raw);
+    await putName(client, 'opaque', 1, '', 'x'.repeat(50));
+  });
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
+  await fixture.migrate(0);
+  await asAdministrator(targetOf(fixture), async (client) => {
+    const listed = Buffer.from(await client.call('list-objects', Uint8Array.of(5, ALGORITHM['opaque-data'])));
+    await client.remove('opaque', listed.readUInt16BE(0));
+  });
+  expect((await fixture.json(5, 'check')).counts).toMatchObject({ 'other-name': 1 });
+  await fixture.migrate(0);
 });

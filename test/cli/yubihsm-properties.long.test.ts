@@ -92,14 +92,15 @@ const onePurpose = (name: CapabilityName): readonly Sample[] => [
   moved('ec', name, 'sign-ecdsa'),
 ];
 const HMAC: Sample = { put: aKey('generic-secret', ['sign-hmac', 'verify-hmac']) };
-const WRAP_KEY: Sample = { put: aKey('aes-wrap', WRAPPING) };
+const NO_WRAPPING = { kms: ['wrap', 'unwrap'], vault: ['wrap', 'unwrap'] };
+const WRAP_KEY: Sample = { put: aKey('aes-wrap', WRAPPING), loses: NO_WRAPPING };
 const OAEP_ONLY: readonly Sample[] = [
   { ...moved('rsa', 'decrypt-oaep'), loses: { vault: ['oaep-only'] } },
   { put: aKey('rsa', ['decrypt-oaep']), loses: { vault: ['oaep-only'] } },
 ];
 const FEW_DELEGATED: Sample = {
   put: aKey('aes-wrap', WRAPPING, { delegates: ['sign-ecdsa', EXPORTABLE] }),
-  loses: { pkcs11: ['delegation'] },
+  loses: { ...NO_WRAPPING, pkcs11: ['delegation'] },
 };
 
 async function objectsOn({ dir }: MigrationFixture, adapter: Target): Promise<readonly OtherObject[]> {
@@ -203,7 +204,7 @@ const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   'unwrap-data': [{ put: aKey('aes-wrap', ['unwrap-data']) }],
   'decrypt-pkcs': [moved('rsa', 'decrypt-pkcs', 'decrypt-oaep')],
   'decrypt-oaep': OAEP_ONLY,
-  'derive-ecdh': [moved('ec', 'derive-ecdh')],
+  'derive-ecdh': [{ ...moved('ec', 'derive-ecdh'), loses: { vault: ['derive'] } }],
   'export-wrapped': [WRAP_KEY],
   'import-wrapped': [WRAP_KEY],
   'refusal of decrypt-pkcs': OAEP_ONLY,

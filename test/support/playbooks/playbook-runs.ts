@@ -40,6 +40,8 @@ import {
   withVaults,
 } from './playbook-fixture.ts';
 
+const IN_DOMAIN_1 = ['-i', 'domains=1'];
+
 export interface PlaybookRun {
   /** Writes the devices file, and creates what the run needs. May return the arguments of the run. */
   readonly prepare: (fixture: PlaybookFixture) => unknown;

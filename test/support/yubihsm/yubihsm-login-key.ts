@@ -18,6 +18,8 @@ const MARKER = '<!-- rights: yubihsm -->\n';
 export interface LoginRights {
   readonly capabilities: readonly CapabilityName[];
   readonly delegated: readonly CapabilityName[];
+  /** A mask. Absent: all domains. */
+  readonly domains?: number;
 }
 
 function namesIn(cell = ''): readonly CapabilityName[] {
@@ -49,7 +51,7 @@ export function documentedRights(...tasks: readonly string[]): LoginRights {
  */
 export async function putLoginKey(
   stateDir: string,
-  { capabilities, delegated }: LoginRights,
+  { capabilities, delegated, domains = 0xffff }: LoginRights,
   ofKeys: readonly CapabilityName[] = [],
 ): Promise<void> {
   const device = await openSimulatedYubiHsm({ stateDir });
@@ -59,7 +61,7 @@ export async function putLoginKey(
   writeObjectHeader(writer, {
     id: 2,
     label: labelOf('keyferry'),
-    domains: 0xffff,
+    domains,
     capabilities: capabilityMask(capabilities),
     algorithm: ALGORITHM['aes128-yubico-authentication'],
   });
