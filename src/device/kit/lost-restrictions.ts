@@ -115,7 +115,8 @@ function unkept(spec: ActionSpec, args: Arguments, { keptRestrictions = [] }: Ke
     (name) =>
       (name === 'min-encryption-version' && spec.takesVersions === true) ||
       keptRestrictions.includes(name) ||
-      ruleOf(name).isLocal === true,
+      ruleOf(name).isLocal === true ||
+      ruleOf(name).isOfWrapping === true,
   );
 }
 

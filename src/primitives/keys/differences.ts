@@ -41,7 +41,10 @@ export const OWN_FORMAT = 'format';
 /** The `attribute` of a new HMAC key that computes only one hash. */
 export const FIXED_HASH = 'hash';
 
-const OFFICER = 'Only the security officer of the new device can mark the copy as trusted';
+/** The end of a sentence about a mark of trust that a copy lacks. */
+export const UNTRUSTED = 'the old device is needed until allow_lost names trusted';
+
+const OFFICER = `The security officer of the new device must mark the copy as trusted, or ${UNTRUSTED}`;
 
 /** Returns why no PKCS#11 device can give the trait to a copy, or null if one can. */
 export function whyNeverCopied(name: TraitName, value: string): string | null {
@@ -53,12 +56,10 @@ export function whyNeverCopied(name: TraitName, value: string): string | null {
 
 /** The differences that every copy of this secret or private key has, on any device. */
 export function unavoidableDifferences({ attributes, locator, traits = {} }: KeyRecord): readonly Difference[] {
-  const flags = (['local', 'alwaysSensitive', 'neverExtractable', 'trusted'] as const).filter(
-    (name) => attributes[name] === true,
-  );
+  const flags = (['local', 'alwaysSensitive', 'neverExtractable'] as const).filter((name) => attributes[name] === true);
   const ids = locator.uniqueId === undefined || attributes.token === undefined ? [] : ['unique-id'];
   return [
-    ...flags.map((name) => keyDifference(kebabName(name), true, name === 'trusted' ? OFFICER : HISTORY)),
+    ...flags.map((name) => keyDifference(kebabName(name), true, HISTORY)),
     ...ids.map((name) => keyDifference(name, 'set', 'Each device gives its objects unique ids of its own')),
     ...TRAIT_NAMES.flatMap((name) => {
       const reason = traits[name] === undefined ? null : whyNeverCopied(name, traits[name]);
@@ -81,9 +82,6 @@ export const keyDifference = (attribute: string, from: boolean | string, reason:
 export function foreignDifferences(record: KeyRecord, place: string, isService: boolean): readonly Difference[] {
   const { attributes, traits = {} } = record;
   const lacking = `${place} has no such attribute`;
-  const unavoidable = unavoidableDifferences(record).map((difference) =>
-    difference.attribute === 'trusted' && difference.from !== UNKNOWN ? { ...difference, reason: lacking } : difference,
-  );
   return [
     ...(isService && attributes.extractable === true
       ? [keyDifference('extractable', true, `${place} never exports the key`)]
@@ -93,6 +91,6 @@ export function foreignDifferences(record: KeyRecord, place: string, isService: 
     ...TRAIT_NAMES.filter((name) => traits[name] !== undefined && whyNeverCopied(name, traits[name]) === null).map(
       (name) => traitDifference('key', traits, name, lacking),
     ),
-    ...unavoidable,
+    ...unavoidableDifferences(record),
   ];
 }

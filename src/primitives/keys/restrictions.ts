@@ -51,7 +51,7 @@ const RULES = {
   domains: { ability: 'a domain of the old key', isList: true, isLocal: true },
   capabilities: { ability: 'a capability of the old key', isList: true, isLocal: true },
   delegation: { meaning: 'the key wraps only keys with certain capabilities', isOfWrapping: true },
-  hmac: { ability: 'the separate HMAC key that Vault uses for hmac/NAME', isOfMaterial: true },
+  hmac: { ability: 'the separate HMAC key that Vault uses for hmac/NAME' },
   convergent: { ability: 'convergent encryption' },
   'auto-rotation': { ability: 'automatic rotation' },
   trusted: { ability: 'the mark CKA_TRUSTED, which only a security officer can set' },

@@ -7,7 +7,7 @@
 import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
 import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
-import type { KeyClass, KeyRef } from '../../../primitives/keys/key-record.ts';
+import { isReadable, type KeyClass, type KeyRef } from '../../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
   isAbility,
@@ -19,10 +19,12 @@ import {
 } from '../../../primitives/keys/restrictions.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { optional } from '../../../primitives/schema/shape.ts';
+import { CKM } from '../module/constants.ts';
 import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.ts';
 import { restrictionAttributes } from '../objects/restrictions.ts';
 import { isLost, type KeyKind } from '../probes/restriction-probe.ts';
 import type { Token } from '../token.ts';
+import { protectionOf } from './arriving-traits.ts';
 
 /** The arguments of actions that create a key like another one. */
 export const RESTRICTION_ARGUMENTS = {
@@ -37,13 +39,37 @@ export const RESTRICTION_ARGUMENTS = {
 export interface RestrictedArrival {
   readonly like?: KeyRef;
   readonly 'wrapped-key'?: WrappedKey;
+  readonly keep?: string | undefined;
   readonly 'allow-lost'?: string;
   readonly 'allow-undeletable'?: boolean;
   readonly attributes?: Readonly<Record<string, boolean | undefined>>;
 }
 
-const sourceRestrictions = (args: RestrictedArrival): Restrictions =>
+const statedRestrictions = (args: RestrictedArrival): Restrictions =>
   args['wrapped-key']?.payload?.restrictions ?? args.like?.record?.restrictions ?? {};
+
+/** CKM_RSA_PKCS both signs and decrypts, so only a key that does not sign can do without that mechanism. */
+const getsOnlyOaep = (args: RestrictedArrival): boolean =>
+  statedRestrictions(args)['oaep-only'] !== undefined && args.like?.record?.attributes.sign !== true;
+
+/** Returns the restrictions of the source key, as attributes wherever PKCS#11 has one. */
+function sourceRestrictions(args: RestrictedArrival): Restrictions {
+  const { 'oaep-only': _oaepOnly, ...others } = statedRestrictions(args);
+  const oaep = `0x${CKM.RSA_PKCS_OAEP.toString(16)}`;
+  return getsOnlyOaep(args) ? { ...others, 'allowed-mechanisms': oaep } : statedRestrictions(args);
+}
+
+/** Returns the word in `allow-lost` for one of the `sourceRestrictions`. */
+const wordFor = (name: RestrictionName, args: RestrictedArrival): RestrictionName =>
+  name === 'allowed-mechanisms' && getsOnlyOaep(args) ? 'oaep-only' : name;
+
+/** A successor has new material, which nobody needs to read. */
+const losesReadability = ({ isGenerated }: KeyKind, args: RestrictedArrival): boolean =>
+  isGenerated !== true &&
+  args.like?.record?.restrictions?.readable !== undefined &&
+  !isReadable({ ...protectionOf(args), ...args.attributes });
+
+const KEEP_READABLE = '; to keep it readable, use -i keep=sensitive -i extractable=true';
 
 /** The mechanisms of a triple-DES key are of no use to its AES successor. */
 const hasOtherMechanisms = ({ type }: KeyKind, { like }: RestrictedArrival): boolean =>
@@ -99,9 +125,13 @@ export async function restrictionFindings(
   const isUndeletable = restrictions.destroyable !== undefined && args['allow-undeletable'] !== true;
   return [
     ...lossFindings(
-      withoutRestrictions(sourceRestrictions(args), (name) => !lost.includes(name)),
+      {
+        ...withoutRestrictions(statedRestrictions(args), (name) => !lost.some((each) => wordFor(each, args) === name)),
+        ...(losesReadability(kind, args) && { readable: 'true' }),
+      },
       token.name,
       args['allow-lost'],
+      KEEP_READABLE,
     ),
     ...(isUndeletable ? [block(undeletable(args['allow-lost']))] : []),
   ];
@@ -153,11 +183,12 @@ export async function lostRestrictions(
   const allowed = allowedLosses(args['allow-lost']);
   const lost = ignored.length === 0 ? missing : await missingNames();
   for (const name of lost.filter(isKnown)) token.restrictionMemory.add(kind.class, name);
+  const words = lost.map((name) => wordFor(name, args));
   return lost
-    .filter((name) => !allowed.has(name))
+    .filter((name) => !allowed.has(wordFor(name, args)))
     .map((name) => ({
       code: 'attribute-mismatch',
-      message: `${token.name}: the new key lacks the restriction ${name} (${restrictions[name]}) of its source. To accept this, make a new plan with ${allowing(lost, args['allow-lost'])}.`,
+      message: `${token.name}: the new key lacks the restriction ${name} (${restrictions[name]}) of its source. To accept this, make a new plan with ${allowing(words, args['allow-lost'])}.`,
     }));
 }
 

@@ -6,6 +6,7 @@ import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA, ckrName } from '../module/constants.ts';
 import { privateKeyPolicy } from '../probes/private-key-probe.ts';
 import type { Token } from '../token.ts';
+import { restrictionsOfKey } from './attribute-table.ts';
 import { certificateLabelOf } from './certificates.ts';
 import { whyUnmovable } from './key-algorithms.ts';
 import type { KeyFacts } from './key-facts.ts';
@@ -74,6 +75,7 @@ export async function recordOf(
   const isTied = facts.attributes.wrapWithTrusted === true;
   const reason = await whyStaying(token, facts, isTied && (await hasTrustedKey(token)));
   const certificateLabel = await borrowedLabel(token, facts);
+  const restrictions = facts.class === 'public' ? facts.restrictions : restrictionsOfKey(facts);
   return {
     locator: {
       ...token.ref(facts, fingerprint).locator,
@@ -92,7 +94,7 @@ export async function recordOf(
     // The check value of a generic secret is the beginning of its unsalted SHA-1.
     kcv: isGuessable(facts) ? null : kcv,
     attributes: facts.attributes,
-    ...(facts.restrictions === undefined ? {} : { restrictions: facts.restrictions }),
+    ...(restrictions === undefined ? {} : { restrictions }),
     ...(facts.traits === undefined ? {} : { traits: facts.traits }),
     ...(facts.failure === undefined && facts.unread === undefined ? {} : { isUnclear: true }),
     ...(token.canSwitchOff === false && { isOnFixedDevice: true }),

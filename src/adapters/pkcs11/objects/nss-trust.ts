@@ -1,7 +1,7 @@
 /**
- * Reads the trust flags that NSS keeps beside a certificate, in an object of their own. keyferry does not copy them,
- * because trust is a decision about the applications of the new device. So plans name them, and `check` counts them.
- * The numbers are those of pkcs11n.h and pkcs11t.h of NSS.
+ * Reads the marks of trust: CKA_TRUSTED, and the flags that NSS keeps beside a certificate in an object of their own.
+ * keyferry does not copy them, because trust is a decision about the applications of the new device. So plans name
+ * them, and `check` counts each as an object. The numbers are those of pkcs11n.h and pkcs11t.h of NSS.
  */
 
 import type { Finding, OtherObject } from '../../../device/adapter.ts';
@@ -11,14 +11,19 @@ import { listedObject } from '../../../device/kit/listed-object.ts';
 import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../primitives/formats/certificates/certificates.ts';
 import { nameIn } from '../../../primitives/formats/certificates/certificates.ts';
+import { UNTRUSTED } from '../../../primitives/keys/differences.ts';
 import { labelHex } from '../../../primitives/keys/key-record.ts';
-import { hexOf, ulongOf } from '../module/attribute-codec.ts';
+import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
+import { boolAttribute, hexOf, ulongOf } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
+import { attempt } from '../module/optional-calls.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
+import { hasTrustMark } from './attribute-table.ts';
 import { allCertificates } from './certificates.ts';
-import { searchClass } from './class-search.ts';
+import { FailedSearch, searchClass } from './class-search.ts';
+import { findSpki } from './public-half.ts';
 
 /** The attributes for TLS servers, TLS clients, e-mail and code signing, in CKO_NSS_TRUST and in CKO_TRUST. */
 const PURPOSES: ReadonlyMap<number, readonly number[]> = new Map([
@@ -93,7 +98,7 @@ export async function trustFindings(
     const flags = all.get(nameOfCertificate(certificate));
     if (flags === undefined) return [];
     const loss = `keyferry does not copy the NSS trust flags ${flags} of ${nameIn(certificate)}`;
-    return [note(`${loss}; set them for the new device with certutil -M`)];
+    return [note(`${loss}; set them for the new device with certutil -M, or ${UNTRUSTED}`)];
   });
 }
 
@@ -114,7 +119,33 @@ export async function trustObjects(
     const subject = certificate === undefined ? 'a certificate that is not stored' : nameIn(certificate);
     const label = labelHex(`trust flags ${trust.flags} of ${subject}`);
     const content = trust.flags.includes(UNKNOWN_LETTER) ? null : Buffer.from(`${nameOfTrust(trust)}/${trust.flags}`);
-    return listedObject({ kind: 'other', id: trust.serial, label, owners: [] }, content, salt);
+    return markOf(trust.serial, label, content, salt);
   });
-  return { handles: all.map(({ handle }) => handle), objects };
+  return { handles: all.map(({ handle }) => handle), objects: [...objects, ...(await trustedObjects(token, salt))] };
+}
+
+const markOf = (id: string, label: string, content: Uint8Array | null, salt: Uint8Array | null): OtherObject => ({
+  ...listedObject({ kind: 'other', id, label, owners: [] }, content, salt),
+  loss: 'trusted',
+});
+
+/** The marks are named after the content, because a copy can have another label and id. Throws CryptokiError. */
+async function trustedObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
+  const mark = (name: string, content: Uint8Array | null): OtherObject =>
+    markOf('', labelHex(`CKA_TRUSTED of ${name}`), content, salt);
+  // The list of all objects reports a class that the token cannot list.
+  const stored = await allCertificates(token, true).catch((error: unknown) => {
+    if (!(error instanceof FailedSearch)) throw error;
+  });
+  const certificates = [...(stored?.values() ?? [])].flat().filter(({ traits }) => hasTrustMark(traits));
+  const marks = certificates.map((certificate) => mark(nameIn(certificate), certificate.der));
+  // A module that does not know the attribute may refuse the search, or find all keys.
+  for (const handle of (await attempt(() => token.find('public', [boolAttribute(CKA.TRUSTED, true)]))) ?? []) {
+    const facts = await token.recentFacts(handle, 'public');
+    if (!hasTrustMark(facts.traits)) continue;
+    const half = await findSpki(token, facts);
+    const spki = 'spki' in half ? half.spki : null;
+    marks.push(mark(`the public key ${spki === null ? facts.id : spkiSha256(spki).slice(0, 16)}`, spki));
+  }
+  return marks;
 }

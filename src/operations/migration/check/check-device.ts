@@ -403,12 +403,26 @@ class Check {
     holder: BoundDevice | undefined,
     withoutHolder: CheckResult,
   ): Promise<CheckedObject> {
-    const { owners: _owners, parts: _parts, certifiedKeys: _certifiedKeys, bonds: _bonds, problem, ...object } = listed;
-    const { old, ledger } = this.#options;
+    const {
+      owners: _owners,
+      parts: _parts,
+      certifiedKeys: _certifiedKeys,
+      bonds: _bonds,
+      problem,
+      loss,
+      ...object
+    } = listed;
+    const { old, ledger, consent = {} } = this.#options;
     const result = ((): CheckResult => {
       if (object.unlisted !== undefined)
         return { finding: 'unreadable', reason: `keyferry could not list ${object.name}` };
       if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
+      if (loss !== undefined && holder === undefined) {
+        const consents = [consent, ...ledger.consentsOf(old.description.serial)];
+        return consents.some(({ allowedLosses }) => allowedLosses?.includes(loss))
+          ? { finding: 'same', reason: `the copy lacks this mark, as allow_lost permits` }
+          : { finding: 'lost-use', reason: 'no other device has this mark; set it there', lost: [loss] };
+      }
       if (object.digest === null)
         return { finding: 'unreadable', reason: problem ?? 'the device does not show its content' };
       if (holder === undefined) return withoutHolder;
