@@ -69,7 +69,9 @@ async function tiesOfWork(
   const entry = context.gate?.ledger.findOrNamesake(record);
   const arrival = arrivalsOn(target, entry).find(({ kind }) => (kind === 'successor') === isGenerating);
   // A run that only finds a copy records it under the id of the old key, which leads to no key of the service.
-  if (fixesUsage(context.playbook.each) && (arrival === undefined || arrival.locator.id === record.locator.id)) {
+  const isUntied = arrival === undefined || arrival.locator.id === record.locator.id;
+  const isBegun = cell !== undefined && entry?.preparedKeys !== undefined;
+  if (fixesUsage(context.playbook.each) && isUntied && !isBegun) {
     const twin = await findTwin(record, { source, target, kind: isGenerating ? 'successor' : 'copy' }, context);
     if (twin !== undefined) {
       const preparedKey = cell ?? (twin.isPrepared ? twin.id : undefined);
