@@ -137,7 +137,7 @@ test('copies the keys of a YubiHSM, which then have the same plan as the real on
   writeFileSync(join(fixture.dir, 'yubihsm.yaml'), text, { mode: 0o600 });
   const made = await keyferry('rehearse', 'usb', '-d', 'yubihsm.yaml', '--json');
   expect(made).toMatchObject({ code: 0, stderr: '' });
-  const lacking = [expect.stringContaining('domains and delegated capabilities')];
+  const lacking = [expect.stringContaining('the rights of the login')];
   expect(lastJson(made)).toMatchObject({ devices: [{ name: 'token', differences: lacking }, { name: 'account' }] });
   const planIn = async (...args: readonly string[]) => {
     const { stdout } = await runCli(['plan', 'yubihsm-to-kms', '--items', '--json', ...args], { cwd: fixture.dir });

@@ -38,7 +38,7 @@ export async function names(key: KeyAtRisk): Promise<Answer> {
       ? met(stays.consent([NAME_LOSS]))
       : open(
           'other-name',
-          `${missed}; set it there through PKCS#11${copy.afterChange}, or if no application needs it, add ${NAME_LOSS} to the input allow_lost`,
+          `${missed}; set it with the tool of the device${copy.afterChange}, or if no application needs it, add ${NAME_LOSS} to the input allow_lost`,
         );
   if (rival.state === 'cannot-have') return notConcerned('no-token-name');
   if (other === null) return met(stays.shownBy(copy, 'no key from elsewhere with the same name'));

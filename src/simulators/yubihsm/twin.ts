@@ -7,22 +7,21 @@ import {
   RSA_ALGORITHM,
   WRAP_ALGORITHM,
 } from '../../adapters/yubihsm/objects/key-model.ts';
-import { KEY_CAPABILITIES } from '../../adapters/yubihsm/objects/properties.ts';
-import { capabilitiesFor } from '../../adapters/yubihsm/objects/rights.ts';
-import { type CapabilityName, capabilityMask } from '../../adapters/yubihsm/wire/capabilities.ts';
+import { capabilitiesFor, rightsFromText } from '../../adapters/yubihsm/objects/rights.ts';
 import { objectIdOf } from '../../adapters/yubihsm/wire/object-names.ts';
 import { ALL_DOMAINS, isObjectTypeName, OBJECT_TYPE, ORIGIN } from '../../adapters/yubihsm/wire/objects.ts';
 import { encodeHmacBody } from '../../adapters/yubihsm/wire/wrapped-object.ts';
 import type { TwinBuilder, TwinKey, TwinOriginal } from '../../device/twin.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import { seededRandom } from '../planned-faults.ts';
-import { DeviceState, hasDelegated, type StoredObject } from './device-state.ts';
+import { DeviceState, type StoredObject } from './device-state.ts';
 import type { YubiHsmFault } from './faults.ts';
 import { FIRMWARE_LEVELS } from './firmware.ts';
 import { materialFromPkcs8 } from './key-material.ts';
 
 export const YUBIHSM_TWIN: TwinBuilder = {
-  lacking: 'An inventory does not show domains and delegated capabilities, so the simulated keys have all of them.',
+  lacking:
+    'An inventory does not show the rights of the login, so the simulated login has all capabilities and domains.',
   settings: ({ description: { firmware }, callMs, faults }) => {
     const level = FIRMWARE_LEVELS.find((each) => firmware.startsWith(each));
     return {
@@ -63,14 +62,6 @@ function plannedFaults({ seed, keys }: NonNullable<TwinOriginal['faults']>): rea
   ];
 }
 
-const WRAP_RIGHTS: readonly (readonly ['wrap' | 'unwrap' | 'encrypt' | 'decrypt' | 'extractable', CapabilityName])[] = [
-  ['wrap', 'export-wrapped'],
-  ['unwrap', 'import-wrapped'],
-  ['encrypt', 'wrap-data'],
-  ['decrypt', 'unwrap-data'],
-  ['extractable', 'exportable-under-wrap'],
-];
-
 /** Null for public keys, which are no objects of their own, and for objects that are not keys. */
 function objectLike({ record, material }: TwinKey): StoredObject | null {
   // The adapter writes the handle as `asymmetric-key/0100`, and with `/public` behind it for the public key.
@@ -83,14 +74,14 @@ function objectLike({ record, material }: TwinKey): StoredObject | null {
   if (stored === null) return null;
   const type = OBJECT_TYPE[typeName];
   const { attributes } = record;
-  const rights = WRAP_RIGHTS.flatMap(([name, capability]) => (attributes[name] === true ? [capability] : []));
+  const rights = rightsFromText(record.rights);
   return {
     type,
     id,
     label: new Uint8Array(Buffer.from(record.locator.label, 'hex')),
-    domains: ALL_DOMAINS,
-    capabilities: isWrapKey ? capabilityMask(rights) : capabilitiesFor(record.type, attributes).capabilities,
-    delegated: hasDelegated(type) ? KEY_CAPABILITIES : 0n,
+    domains: rights?.domains ?? ALL_DOMAINS,
+    capabilities: rights?.capabilities ?? capabilitiesFor(record.type, attributes).capabilities,
+    delegated: rights?.delegated ?? 0n,
     algorithm,
     sequence: 0,
     origin: attributes.local === true ? ORIGIN.generated : ORIGIN.imported,

@@ -8,7 +8,6 @@ import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts'
 import { planOf, runPlan } from '../../support/engine/engine-harness.ts';
 import { documentedRights, type LoginRights, putLoginKey } from '../../support/yubihsm/yubihsm-login-key.ts';
 import {
-  inputsFor,
   newYubiFixture,
   openYubiRoute,
   type YubiFixture,
@@ -40,7 +39,7 @@ async function failureOf(fixture: YubiFixture, name: string): Promise<string | n
   const playbook = yubiPlaybook(name);
   const opened = await openYubiRoute(fixture, { 'authentication-key': '0002' });
   try {
-    const plan = await planOf(opened, playbook, await inputsFor(playbook));
+    const plan = await planOf(opened, playbook);
     const { state, counts, leftovers, error } = await runPlan(fixture, plan, { playbook, opened });
     // Keys that the plan blocks are not moved.
     const isMoved = counts.migrated === (playbook.over === null ? 0 : 1);

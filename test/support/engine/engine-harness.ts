@@ -54,6 +54,8 @@ export async function inputsOf(playbook: Playbook): Promise<Readonly<Record<stri
   const { prefix } = playbook.inputs;
   const given: Record<string, string> =
     prefix !== undefined && prefix.default === undefined ? { prefix: 'payments-' } : {};
+  // The login of a simulated YubiHSM has all domains, so external-cmk asks for one.
+  if (playbook.name === 'external-cmk') given.domains = '1';
   return (await resolveInputs({ playbook, given, ports })).inputs;
 }
 

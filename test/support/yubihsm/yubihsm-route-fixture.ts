@@ -12,14 +12,14 @@ import { files } from '../../../src/adapters/files/adapter.ts';
 import { ALGORITHM, isRsa } from '../../../src/adapters/yubihsm/wire/algorithms.ts';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
 import type { BoundDevice, KeyDevice } from '../../../src/device/adapter.ts';
-import type { Json, Playbook } from '../../../src/playbook/model.ts';
+import type { Playbook } from '../../../src/playbook/model.ts';
 import { parsePlaybook } from '../../../src/playbook/parse-playbook.ts';
 import { DeviceState, type StoredObject } from '../../../src/simulators/yubihsm/device-state.ts';
 import { publicKeyOf } from '../../../src/simulators/yubihsm/key-material.ts';
 import type { RunResult } from '../../../src/workflows/engine.ts';
 import { ADAPTERS, openDevice } from '../engine/adapters.ts';
 import { type Fixture, type OpenedDevices, openContext, openedDevices } from '../engine/engine-fixture.ts';
-import { inputsOf, planOf, type RunOptions, resume, runPlan } from '../engine/engine-harness.ts';
+import { planOf, type RunOptions, resume, runPlan } from '../engine/engine-harness.ts';
 import { openAccount } from '../kms/kms-route-fixture.ts';
 import { folderOfTest } from '../runner/test-folders.ts';
 
@@ -92,19 +92,13 @@ export const yubiPlaybookOf = (file: string, text: string): Playbook =>
   parsePlaybook({ file, text, adapters: ADAPTERS, files });
 
 /** Plans and runs, each in a new process as far as keyferry can tell. */
-/** The login has all domains, so a playbook that puts a new key asks for one. */
-export const inputsFor = async (playbook: Playbook): Promise<Readonly<Record<string, Json>>> => ({
-  ...(await inputsOf(playbook)),
-  ...('domains' in playbook.inputs && { domains: '1' }),
-});
-
 export async function runYubiRoute(
   fixture: YubiFixture,
   playbook: Playbook,
   options: Omit<RunOptions, 'devices' | 'opened' | 'playbook'> = {},
 ): Promise<RunResult> {
   const planners = await openYubiRoute(fixture);
-  const plan = await planOf(planners, playbook, await inputsFor(playbook));
+  const plan = await planOf(planners, playbook);
   await planners.close();
   const opened = await openYubiRoute(fixture);
   try {

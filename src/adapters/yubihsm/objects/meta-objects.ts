@@ -8,7 +8,7 @@ import { type MetaTarget, metaTargetOf } from '../../../primitives/keys/meta-obj
 import { getOpaque, putOpaque } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { capabilityMask } from '../wire/capabilities.ts';
-import { decodeMetaObject, encodeMetaObject, type MetaName, metaObjectLabel } from '../wire/meta-object.ts';
+import { decodeMetaObject, encodeMetaObject, metaObjectLabel } from '../wire/meta-object.ts';
 import { ALL_DOMAINS, OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 import { isKeyObject, labelHexOf, objectInWords } from './key-model.ts';
@@ -63,7 +63,10 @@ export async function nameReader(hsm: YubiHsm): Promise<(object: ObjectInfo) => 
 }
 
 /** Returns the parts of a name that the new object keeps, or undefined if there are none. */
-export function keptName(name: MetaName = {}, chosen: { id?: unknown; label?: unknown } = {}): Pkcs11Name | undefined {
+export function keptName(
+  name: Pkcs11Name = {},
+  chosen: { id?: unknown; label?: unknown } = {},
+): Pkcs11Name | undefined {
   const { id, publicId, label, publicLabel } = name;
   const parts = {
     ...(chosen.id === undefined && { id, publicId }),

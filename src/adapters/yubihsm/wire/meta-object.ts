@@ -7,8 +7,6 @@ import type { Pkcs11Name } from '../../../primitives/keys/key-record.ts';
 import type { MetaTarget } from '../../../primitives/keys/meta-object.ts';
 import { ByteWriter } from './bytes.ts';
 
-export type MetaName = Pkcs11Name & { readonly publicId?: string | undefined };
-
 const VERSION = 'MDB1';
 const HEAD_BYTES = 8;
 const ITEM_HEAD_BYTES = 3;
@@ -34,7 +32,7 @@ export function decodeMetaObject(content: Uint8Array): { target: MetaTarget; nam
   return { target, name: Object.fromEntries(parts.map((part) => [part, values.get(TAG[part])])) };
 }
 
-export function encodeMetaObject({ type, id, sequence }: MetaTarget, name: MetaName): Uint8Array {
+export function encodeMetaObject({ type, id, sequence }: MetaTarget, name: Pkcs11Name): Uint8Array {
   const writer = new ByteWriter().bytes(Buffer.from(VERSION)).u8(type).u16(id).u8(sequence);
   for (const part of PARTS) {
     const value = Buffer.from(name[part] ?? '', 'hex');
