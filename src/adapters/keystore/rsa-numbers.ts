@@ -1,6 +1,6 @@
 /**
- * Computes the numbers of an RSA key that follow from the others. JWK and OpenSSH may leave them out, and some libraries
- * write them wrongly.
+ * Computes the numbers of an RSA key that follow from the others. JWK and OpenSSH may leave them out, and some
+ * libraries write them wrongly.
  */
 import type { JsonWebKey } from 'node:crypto';
 import { damaged, quoted, unsupported, wiping } from './contents.ts';

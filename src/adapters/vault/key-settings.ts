@@ -1,6 +1,5 @@
 /** Accounts for all that Vault shows about a transit key, and names Vault's own way of moving that loses nothing. */
 import { HIDDEN, type Property, type PropertyTable, type Restrictions, restrictionsBy, rowOf } from '../../adapter.ts';
-import type { Policy, TransitKey } from './keys.ts';
 
 const TYPE = { arrives: 'It follows from the type of the key' };
 const VERSIONS = { arrives: 'Each version moves, or the plan says why it cannot' };
@@ -50,8 +49,14 @@ export const KEY_SETTINGS: PropertyTable = {
 const isSet = (value: unknown): boolean =>
   !['null', 'false', '0', '""', '[]', '{}'].includes(JSON.stringify(value ?? null));
 
+interface Settings {
+  readonly type: string;
+  readonly min_encryption_version: number;
+  readonly keys?: Readonly<Record<string, number | object>>;
+}
+
 /** Returns what the copy of one version must have. */
-export function restrictionsOf(policy: Policy, version: number): Restrictions | undefined {
+export function restrictionsOf(policy: Settings, version: number): Restrictions | undefined {
   const entry = policy.keys?.[version];
   const ofVersion = Object.entries(typeof entry === 'object' ? entry : {}).map(([name, value]) => [
     `keys.${name}`,
@@ -81,5 +86,5 @@ export const BACKUP_AND_RESTORE =
   "only Vault's own backup and restore keep the whole key, but such a backup is the key in plaintext, and setting allow_plaintext_backup cannot be undone";
 
 /** For types of Vault Enterprise, such as CMAC keys, which keyferry has never seen on a server. */
-export const staysInVault = ({ policy }: TransitKey): string =>
+export const staysInVault = ({ policy }: { readonly policy: Settings }): string =>
   `keyferry cannot compare keys of the type ${policy.type}, so it does not move them; between two Vaults, ${BACKUP_AND_RESTORE}`;

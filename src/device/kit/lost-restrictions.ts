@@ -66,7 +66,8 @@ export function lossFindings(
   const accepted = names.filter((name) => allowedNames.has(name));
   const inWords = (name: RestrictionName): string => {
     const { meaning } = ruleOf(name);
-    return meaning === undefined ? name : `${name} (${lost[name]}: ${meaning})`;
+    const value = lost[name] === 'true' ? '' : `${lost[name]}: `;
+    return meaning === undefined ? name : `${name} (${value}${meaning})`;
   };
   const listed = (all: readonly RestrictionName[], isHidden: boolean): string =>
     all

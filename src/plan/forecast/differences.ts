@@ -28,7 +28,14 @@ export class DifferenceCounter {
     for (const { object, attribute, from, reason, shared, usage } of differences) {
       if (shared !== undefined && this.#shared.has(`${shared}/${attribute}`)) continue;
       if (shared !== undefined) this.#shared.add(`${shared}/${attribute}`);
-      const one = { object, attribute, from, reason, count: 1, ...(isAbility(attribute) && { names: [keyName] }) };
+      const one = {
+        object,
+        attribute,
+        from,
+        reason,
+        count: 1,
+        ...(object === 'key' && isAbility(attribute) && { names: [keyName] }),
+      };
       this.addCounted(usage === undefined ? one : Object.assign(one, { usage, allLost, names: [keyName] }));
     }
   }

@@ -100,7 +100,7 @@ export const withoutRestrictions = (
 export const ofSuccessor = (restrictions: Restrictions = {}): Restrictions =>
   withoutRestrictions(restrictions, (name) => ruleOf(name).isOfMaterial === true);
 
-/** Returns the names of the properties that the copy lacks. Two values that cannot be read are not known to be equal. */
+/** Names the properties that the copy lacks. Two values that cannot be read are not known to be equal. */
 export function lackedBy(copy: Restrictions, old: Restrictions): readonly RestrictionName[] {
   return namesOf(old).filter((name) => {
     const [value = HIDDEN, copied, { isList, isLocal }] = [old[name], copy[name], ruleOf(name)];

@@ -171,7 +171,7 @@ describe('a key that arrives with restrictions', () => {
     await expect(perform()).rejects.toMatchObject({
       code: 'argument-invalid',
       outcome: 'not-applied',
-      message: expect.stringContaining('is not valid (Restrictions that the new key may lack'),
+      message: expect.stringContaining('is not valid (Restrictions and abilities that the new key may lack'),
     });
   });
 });

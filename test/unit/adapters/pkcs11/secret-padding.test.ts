@@ -93,7 +93,7 @@ it('does not accept a copy that is longer than its source', async () => {
   const { device, key } = await withSecret(24);
   const route = await makeRoute(device, device);
   const wrapped = (await device.perform(wrapCall(key, route))).outputs.data as WrappedKey;
-  const like = { ...key, record: { ...key.record, bits: 160 } };
+  const like = { ...key, record: { ...key.record, bits: 160, restrictions: undefined } };
   const { violations } = await device.perform(unwrapCall(wrapped, like, route, { 'new-id': true, label: 'copy' }));
   expect(violations).toEqual([
     { code: 'verification-failed', message: expect.stringContaining('has 24 bytes, but its source has 20') },

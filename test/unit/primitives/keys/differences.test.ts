@@ -14,7 +14,7 @@ test('a service names the attributes that a key has and the service lacks, each 
   expect(differenceSentences(counter.counted)).toEqual([
     '3 keys with extractable=true: account never exports the key.',
     '1 key with private=false: account always needs a login.',
-    '1 key with subject, trusted=true: account has no such attribute.',
+    '1 key with subject: account has no such attribute.',
     '2 keys with local=true: The new device records that it has not generated the key itself.',
   ]);
 });
