@@ -21,9 +21,9 @@ import {
 import { FOREIGN_PUBLIC_KEY, needsPairProof, ownershipOf, whyUnproven } from '../device/proof/own-public-key.ts';
 import { whyStale } from '../device/receipts.ts';
 import { sameFingerprint } from '../primitives/keys/fingerprint.ts';
-import { neededUses } from '../primitives/keys/idle-uses.ts';
+import { neededUses, ofSuccessor } from '../primitives/keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../primitives/keys/key-record.ts';
-import { isAbility, ofSuccessor, UNSPENT_USES, withoutRestrictions } from '../primitives/keys/restrictions.ts';
+import { isAbility, UNSPENT_USES, withoutRestrictions } from '../primitives/keys/restrictions.ts';
 import type { Arrival } from '../records/ledger/facts.ts';
 import { FINDINGS, type Finding } from '../records/ledger/findings.ts';
 import type { CopyState } from './copy/description.ts';
@@ -395,7 +395,7 @@ async function successorOn(index: DeviceIndex, search: SubstituteSearch, known: 
   const expected = {
     uses,
     lostUsers: users,
-    restrictions: search.ignoresUsers ? {} : ofSuccessor(old.record.restrictions),
+    restrictions: search.ignoresUsers ? {} : ofSuccessor(old.record),
   };
   const allowed = [...known.by.differs, ...(search.allowedLosses ?? [])];
   // Lost uses are reported alone, because a key that lacks both would count as lost, and it is still the successor.

@@ -85,17 +85,15 @@ test('the KMS keys that the caller may not read keep the account from going', as
   expect(result).toMatchObject({ complete: false, items: [{ label: 'hidden keys', finding: 'hidden' }] });
 });
 
-test('the notes of Vault reach migrate, check and the pages, and block nothing', async () => {
+test('the separate HMAC keys keep the old Vault until their loss is accepted', async () => {
   const fixture = new MigrationFixture(simulated('source', 'vault') + simulated('target', 'vault'));
   await fixture.fill('key-', 2);
-  const hmac = expect.stringMatching(/2 keys \(key-00001, key-00002\): the separate HMAC key/);
-  expect((await fixture.keyferry('migrate', '--dry-run')).stdout).toEqual(hmac);
-  const { stages, check: last } = await fixture.migrate(0);
-  const notes = [hmac, expect.stringContaining("only Vault's own backup and restore keep the whole key")];
-  expect([stages[0]?.notes, last?.canGo, last?.complete]).toEqual([notes, true, true]);
-  expect(last?.notes).toEqual([expect.stringContaining('speaks only for the mount transit'), ...notes]);
-  for (const command of ['migrate --yes', 'check', 'overview', 'report --format html', 'report --all --format html'])
-    expect((await fixture.keyferry(...command.split(' '))).stdout, command).toEqual(hmac);
+  const { stdout } = await fixture.keyferry('migrate', '--dry-run');
+  expect(stdout).toMatch(/2 keys will lack the separate HMAC key.*key-00001, key-00002[\s\S]*allow_lost: "hmac"/);
+  expect((await fixture.migrate(4)).check).toMatchObject({ canGo: false, counts: { 'lost-use': 2 } });
+  await fixture.json(0, 'verify');
+  fixture.describe('inputs: { allow_lost: hmac }');
+  expect((await fixture.migrate(0)).check).toMatchObject({ canGo: true, complete: true });
 });
 
 test('an adapter that does not declare its list complete keeps the exit code, and the check says so', async () => {

@@ -9,7 +9,7 @@ import { MigrationFixture, simulated, waits, work } from '../support/migration/m
 class Fixture extends MigrationFixture {
   constructor(target: string, lines = '') {
     super(simulated('source', 'vault') + simulated('target', target));
-    this.describe(`${lines}\n${target === 'vault' ? '' : 'inputs: { wrapping_bits: 2048 }'}`);
+    this.describe(`${lines}\ninputs: { allow_lost: hmac${target === 'vault' ? '' : ', wrapping_bits: 2048'} }`);
   }
 
   vault<Result>(device: string, use: (engine: TransitEngine) => Result): Result {

@@ -22,7 +22,8 @@ class RealSource extends MigrationFixture {
     super(source + simulated('target', 'pkcs11') + more, env);
     this.write('orders.key', KEY);
     const login = ['--module', module, '--token-label', 'old', '--pin', pin];
-    const key = '--type secrkey --key-type AES:32 --label orders --id 01 --extractable --usage-decrypt'.split(' ');
+    const key =
+      '--type secrkey --key-type AES:32 --label orders --id 01 --sensitive --extractable --usage-decrypt'.split(' ');
     const write = [...login, '--write-object', join(this.dir, 'orders.key'), ...key];
     execFileSync('pkcs11-tool', write, { env: { ...process.env, ...env }, stdio: 'ignore' });
   }

@@ -49,7 +49,7 @@ function damage(files: readonly string[]): void {
 // The number counts the outcomes up to that of the key. A move first creates wrapping keys and a canary.
 test.for(
   everyNth(2, [
-    ['copy', '--extractable', 7],
+    ['copy', '--sensitive --extractable', 7],
     ['successor', '--sensitive', 1],
   ] as const),
 )('a resume reports a damaged %s, and its advice ends the migration', async ([, keyOptions, nth]) => {
@@ -68,7 +68,7 @@ test.for(
 });
 
 test('a run from another state directory puts no second key beside a damaged copy', async () => {
-  const { keyferry, newFiles } = tokensWithKey('--extractable');
+  const { keyferry, newFiles } = tokensWithKey('--sensitive --extractable');
   await keyferry(['migrate', '--yes']);
   damage(newFiles());
   const result = await keyferry(['migrate', '--yes', '--home', 'other']);
@@ -77,7 +77,7 @@ test('a run from another state directory puts no second key beside a damaged cop
 });
 
 test('a damaged key keeps the old token until somebody leaves it behind', async () => {
-  const { dir, keyferry, oldFiles } = tokensWithKey('--extractable');
+  const { dir, keyferry, oldFiles } = tokensWithKey('--sensitive --extractable');
   damage(oldFiles);
   const named = expect.stringContaining('damaged secret key "pay"');
   expect(await keyferry(['survey', 'old'])).toMatchObject({ text: named });

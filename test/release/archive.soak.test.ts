@@ -97,7 +97,7 @@ function expectWholeMigration(installed: string, job: string, runtime: object): 
   mkdirSync(join(job, 'bin'));
   symlinkSync(join('../..', installed.slice(dir.length), 'bin/keyferry'), join(job, 'bin/keyferry'));
   const env = { INSTALLED: installed, PIN: old?.pin, SOFTHSM2_CONF: old?.conf };
-  const generate = `pkcs11-tool --module ${old?.module} --token-label old --pin $PIN --keygen --key-type aes:32 --extractable`;
+  const generate = `pkcs11-tool --module ${old?.module} --token-label old --pin $PIN --keygen --key-type aes:32 --sensitive --extractable`;
   run(job, `for n in 1 2 3; do ${generate} --label key-$n --id 0$n; done`, env);
 
   const commands = `PATH=$PWD/bin; keyferry demo --yes; keyferry migrate --yes; keyferry evidence --key ../release.pem`;

@@ -5,13 +5,13 @@
  */
 import { HMAC_TYPE, LOSSES_PATTERN, lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { type Difference, foreignDifferences, keyDifference } from '../../primitives/keys/differences.ts';
+import { ofSuccessor } from '../../primitives/keys/idle-uses.ts';
 import { isKeyRef } from '../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
   isAbility,
   isBlocking,
   namesOf,
-  ofSuccessor,
   RESTRICTION_NAMES,
   type RestrictionName,
   type Restrictions,
@@ -109,9 +109,10 @@ export interface KeepingDevice {
 /** Returns the properties of the key in `like` that the device does not declare as kept. */
 function unkept(spec: ActionSpec, args: Arguments, { keptRestrictions = [] }: KeepingDevice): Restrictions {
   const like = args[arrivalOf(spec)?.like ?? 'like'];
-  const all: Restrictions = (isKeyRef(like) && like.record?.restrictions) || {};
+  const old = isKeyRef(like) ? like.record : undefined;
+  if (old?.restrictions === undefined) return {};
   return withoutRestrictions(
-    spec.establishes === 'successor' ? ofSuccessor(all) : all,
+    spec.establishes === 'successor' ? ofSuccessor(old) : old.restrictions,
     // Only a key with several versions can keep a limit on its older ones.
     (name) =>
       (name === 'min-encryption-version' && spec.takesVersions === true) ||

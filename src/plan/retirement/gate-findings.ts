@@ -7,6 +7,7 @@ import { statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts
 import { lossesOf, usesToInherit } from '../../gate/weakness.ts';
 import type { Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { ofSuccessor } from '../../primitives/keys/idle-uses.ts';
 import {
   isKeyRef,
   type KeyRecord,
@@ -15,7 +16,6 @@ import {
   renamed,
   usesIn,
 } from '../../primitives/keys/key-record.ts';
-import { ofSuccessor } from '../../primitives/keys/restrictions.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Draft } from '../draft.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf, stepsBefore } from '../steps/gated-steps.ts';
@@ -196,7 +196,7 @@ export async function withNamesakeJudged(
 async function weaknessOfAdopted(old: KeyRecord, holder: BoundDevice, key: KeyRef): Promise<string | null> {
   const expected = {
     uses: usesToInherit(old, usesIn(old.attributes), holder),
-    restrictions: ofSuccessor(old.restrictions),
+    restrictions: ofSuccessor(old),
   };
   const lost = lossesOf(await holder.device.read(key, { kcv: false }), expected);
   if (lost.length === 0) return null;

@@ -2,8 +2,9 @@
  * Usage attributes that a key has because of its class, although no mechanism for its type can use them. An HMAC key
  * cannot encrypt, whatever CKA_ENCRYPT says. Some devices set these attributes by default, and others do not have them.
  */
-import { isObjectClass, type KeyAttributes, type KeyRecord, type Usage } from './key-record.ts';
+import { canReadData, isObjectClass, type KeyAttributes, type KeyRecord, type Usage, usesIn } from './key-record.ts';
 import { CURVE_BY_ALGORITHM } from './key-types.ts';
+import { type Restrictions, ruleOf, withoutRestrictions } from './restrictions.ts';
 
 const CIPHER_USES = {
   secret: ['encrypt', 'decrypt', 'wrap', 'unwrap'],
@@ -32,6 +33,17 @@ export function neededUses(
 ): readonly Usage[] {
   const needless = kind === 'copy' ? idleUses(old) : impossibleUses(old);
   return uses.filter((use) => !needless.includes(use));
+}
+
+/**
+ * Returns the restrictions and abilities that a successor needs. Stored HMACs are data, so the statement about the data
+ * of a replaced key covers them. Nobody gives that statement for a key that only signs.
+ */
+export function ofSuccessor(old: Pick<KeyRecord, 'class' | 'attributes' | 'restrictions'>): Restrictions {
+  const hasData = canReadData(old.class, usesIn(old.attributes));
+  return withoutRestrictions(old.restrictions ?? {}, (name) =>
+    name === 'hmac' ? hasData : ruleOf(name).isOfMaterial === true,
+  );
 }
 
 /** A use that the device of the new key does not report counts as lost. */

@@ -96,10 +96,6 @@ export const withoutRestrictions = (
 ): Restrictions =>
   Object.fromEntries(Object.entries(restrictions).filter(([name]) => !isLeftOut(name as RestrictionName)));
 
-/** Returns the properties that a successor needs. */
-export const ofSuccessor = (restrictions: Restrictions = {}): Restrictions =>
-  withoutRestrictions(restrictions, (name) => ruleOf(name).isOfMaterial === true);
-
 /** Names the properties that the copy lacks. Two values that cannot be read are not known to be equal. */
 export function lackedBy(copy: Restrictions, old: Restrictions): readonly RestrictionName[] {
   return namesOf(old).filter((name) => {

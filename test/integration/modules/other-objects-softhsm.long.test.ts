@@ -289,7 +289,8 @@ describe('the other attributes of keys', () => {
   it('are named once with a count if keyferry tightens them, and the subject travels', async () => {
     const fixture = aFixture();
     addKeys(fixture);
-    expect((await named(fixture, 'hsm-to-hsm')).sort()).toEqual([
+    const locking = ['hsm-to-hsm', '-i', 'allow_lost=readable'] as const;
+    expect((await named(fixture, ...locking)).sort()).toEqual([
       '1 key sign-recover',
       '1 public key key-gen-mechanism',
       '1 public key local',
@@ -299,7 +300,7 @@ describe('the other attributes of keys', () => {
       '2 key private',
       '2 key sensitive',
     ]);
-    await fixture.run('hsm-to-hsm');
+    await fixture.run(...locking);
     expect(fixture.shown('new', 'web', CLASS.PRIVATE_KEY, PRIVATE)).toEqual([
       [SUBJECT.toString('hex'), '01', '01', '00'],
     ]);

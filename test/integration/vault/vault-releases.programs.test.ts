@@ -19,6 +19,7 @@ test.each(['pkcs11', 'vault'])('the plan blocks the keys of a Vault older than 1
       simulated('source', 'vault', `, version: "${version}"`) + simulated('target', to),
     );
     await fixture.fill('key-', 1, { type: 'ec-p256' });
+    fixture.describe('inputs: { allow_lost: hmac }');
     return fixture;
   };
   const old = await between('1.13.9+ent');

@@ -223,8 +223,7 @@ describe('from Vault to Vault', () => {
     await oldKey('b-held', { exportable: false });
     const fixture = new Fixture({ source: OLD, target: VAULT });
     expect(await fixture.plan('vault-to-vault')).toMatchObject({
-      'b-aes': expect.stringMatching(/^move.*all its versions.*separate HMAC key.*backup and restore.*plaintext/),
-      'b-convergent': expect.stringContaining('convergent encryption cannot travel'),
+      'b-aes': expect.stringMatching(/^move.*all its versions/),
       'b-held': expect.stringMatching(/^skip.*only its owner may set exportable/),
     });
     const { run, summary } = await fixture.json('run', 'vault-to-vault', '--yes');
@@ -319,7 +318,9 @@ describe('from Vault to Vault', () => {
     const inputs = ['-i', 'prefix=c-', '-i', 'wrapping_bits=2048'];
     expect(await fixture.plan('to-hsm', ...inputs)).toMatchObject({
       'c-derived': expect.stringMatching(/^block.*vault-to-vault/),
+      'c-decrypting': expect.stringMatching(/^block.*allow_lost=min-encryption-version/),
     });
+    inputs.push('-i', 'allow_lost=min-encryption-version');
     await fixture.keyferry('run', 'to-hsm', '--yes', '--skip-blocked', ...inputs);
     expect(
       (await fixture.keys('target'))

@@ -134,14 +134,14 @@ describe('JWK', () => {
       { ...jwkOf('ec.pem'), d: undefined, kid: 'theirs' },
     ];
     const store = await open(JSON.stringify({ keys }));
-    expect((await store.keys()).map((key) => [key.label, key.type, usesIn(key.attributes), key.note])).toEqual([
+    expect((await store.keys()).map((key) => [key.label, key.type, usesIn(key.attributes), key.refusal])).toEqual([
       ['a', 'rsa', ['sign'], undefined],
       ['a-3', 'other', ['sign'], undefined],
       ['a-2', 'generic-secret', ['sign', 'verify'], undefined],
       ['kek', 'aes', ['wrap', 'unwrap'], undefined],
       ['reader', 'aes', ['decrypt'], undefined],
       ['double', 'other', [], undefined],
-      ['store', 'aes', ['encrypt', 'decrypt'], expect.stringContaining('counts as an AES key')],
+      ['store', 'aes', ['encrypt', 'decrypt'], expect.stringContaining('whether it is an AES key or an HMAC key')],
     ]);
     expect(store.leftBehind()).toEqual(['other objects stay in store.bin: the public key "theirs"']);
   });
@@ -159,12 +159,25 @@ describe('JWK', () => {
     for (const jwk of [
       { ...jwkOf('ec.pem'), d },
       { ...ed, d },
-      { ...rsa, dp: rsa.dq },
+      { ...rsa, dp: rsa.dq, d: rsa.dp },
+      { ...rsa, e: 'AQAD' },
     ])
       await expect(open(JSON.stringify(jwk))).rejects.toThrow(
         /does not belong to its public key|is damaged: the private key is not valid/,
       );
   });
+
+  it.each(['d', 'p', 'q', 'dp', 'dq', 'qi'])(
+    'computes a wrong %s of an RSA key from the other numbers',
+    async (name) => {
+      const rsa = jwkOf('rsa.pem');
+      const [key] = await (await open(JSON.stringify({ ...rsa, [name]: name === 'dp' ? rsa.dq : rsa.dp }))).keys();
+      const { n, e, p, q, dp, dq, qi } = rsa;
+      const repaired = key?.material.export({ format: 'jwk' }) ?? {};
+      // If p is wrong, the other prime takes its place.
+      expect(repaired).toMatchObject(name === 'p' ? { n, e, p: q, q: p, dp: dq, dq: dp } : { n, e, p, q, dp, dq, qi });
+    },
+  );
 
   it.each([
     ['{"kty":"oct","k":c2VjcmV0c2VjcmV0}', /is damaged: it is not valid JSON\.$/],
