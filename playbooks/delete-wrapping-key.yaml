@@ -14,6 +14,7 @@ devices:
 inputs:
   label: { type: string, description: the label of the wrapping key }
   id: { type: string, description: "the id of the wrapping key, in hex" }
+  without_successor: { type: boolean, default: false, description: "also deletes a key that this state directory does not know as keyferry's own" }
 
 # Both keys of a pair have this label and id. A key that can do more than to wrap and unwrap is never selected.
 keys:

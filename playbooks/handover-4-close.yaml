@@ -16,6 +16,7 @@ devices:
 
 inputs:
   name: { type: string, minimum: 1, description: "the name of the handover, as in step 1" }
+  without_successor: { type: boolean, default: false, description: "also deletes a key that this state directory does not know as keyferry's own" }
 
 # Selects only pairs that can do nothing but wrap and unwrap, so that a wrong name never deletes a key of an application.
 keys:

@@ -17,9 +17,10 @@ inputs:
   folder: { type: path, description: "an existing folder for the files, one for each object: TYPE-ID.wrapped" }
   wrap_key: { type: secret, description: "the wrap key, 64 hex digits (also 48 or 32)" }
 
+# An authentication key protects no data, and its owner can create it again. So the backup is complete without it.
 keys:
   from: token
-  where: "true"
+  where: "key.extractable || !key.is_login"
 
 prepare:
   # The plan blocks if the folder contains an older backup.

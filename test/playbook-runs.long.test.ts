@@ -413,8 +413,8 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     }
 
     // Keys with a date get a new period.
-    expect(await notes('-i', 'expires=30d')).toEqual(
-      Array(6).fill(expect.stringMatching(/: 20\d\d-.*Z; new expiry: 30 days after this import/)),
+    expect(await notes('-i', 'expires=120d')).toEqual(
+      Array(6).fill(expect.stringMatching(/: 20\d\d-.*Z; new expiry: 120 days after this import/)),
     );
 
     // Expired, and renewed with another alias.

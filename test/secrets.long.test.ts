@@ -3,11 +3,13 @@
  * test knows the PINs and key bytes. It also searches for wrapped keys, and for more than the KCV's three bytes of an
  * encrypted zero block. It does not search memory, swap, or files that a vendor's module writes itself.
  */
+
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { REPOSITORY } from './support/cli/built-cli.ts';
+import { withDefaultPrefix } from './support/cli/sample-prefix.ts';
 import { canaryModule } from './support/modules/canary-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from './support/modules/softhsm.ts';
 import { TokenOracle } from './support/modules/token-oracle.ts';
@@ -185,7 +187,7 @@ describe('with SoftHSM', () => {
     const classic = device('luna-classic', 'old-hsm', source);
     const text = `devices:\n  classic: ${classic}\n  cluster: ${device('cloudhsm', 'new-hsm', target)}\n`;
     writeFileSync(join(dir, `${name}.yaml`), text, { mode: 0o600 });
-    writeFileSync(join(dir, 'playbook.yaml'), PLAYBOOK.replace('default: payments-', `default: ${name}-`));
+    writeFileSync(join(dir, 'playbook.yaml'), withDefaultPrefix(PLAYBOOK, `${name}-`));
     return ['-d', `${name}.yaml`, '--home', `home-${name}`, ...TRACE];
   }
 

@@ -99,6 +99,8 @@ export interface ActionSpec<Input extends ObjectShape = ObjectShape> {
    */
   readonly undo?: readonly UndoCall[];
   readonly pointOfNoReturn?: boolean;
+  /** True for a deletion that leaves the keys in its arguments as they are, so that it need not pass the gate. */
+  readonly keepsKeys?: boolean;
   /**
    * Says what a call will create, change or destroy. `args` lacks the arguments that only the run will know, and
    * `isMissing` is true if the preview has a finding of that level. Without this function, a plan expects that the

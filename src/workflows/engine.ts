@@ -110,7 +110,8 @@ export async function resumeRun(options: ResumeOptions): Promise<RunHandle> {
     }
     const generation = last.generation + (mode === 'retry' && hasEnded ? 1 : 0);
     if (mode === 'retry') await journal.resetItems(['failed', 'needs-attention'], generation);
-    const run = new RunContext(options, owned, { generation, isResumed: true });
+    const isRetry = mode === 'retry' || generation > 1;
+    const run = new RunContext(options, owned, { generation, isResumed: true, isRetry });
     if (mode === 'retry') return begin(run, null);
     if (last.ending !== null) return begin(run, last.ending);
     if (mode === 'cancel' && !last.isCancelled) await journal.append({ kind: 'cancel', by: 'operator' });

@@ -69,7 +69,7 @@ describe('a full disk', () => {
   test('stops a run at its start, before any change', async () => {
     const history = objectHistory(join(bench.dir, 'state/cluster'));
     for (const json of [[], ['--json']]) {
-      const { status, stderr } = limited(60, 'run', 'playbook.yaml', '--yes', ...json);
+      const { status, stderr } = limited(60, 'run', 'playbook.yaml', '-i', 'prefix=', '--yes', ...json);
       expect([status, stderr]).toEqual([8, expect.stringMatching(/state-unwritable|disk-full/)]);
       expect(stderr).toMatch(/\.keyferry|journal of run/);
       expect(stderr).not.toContain('bug');
@@ -79,7 +79,7 @@ describe('a full disk', () => {
   });
 
   test('pauses a run that has already started, and resume continues when there is room', async () => {
-    const { status, stdout, stderr } = limited(700, 'run', 'playbook.yaml', '--yes', '--json');
+    const { status, stdout, stderr } = limited(700, 'run', 'playbook.yaml', '-i', 'prefix=', '--yes', '--json');
     expect(status, stderr).toBe(8);
     const told = JSON.parse(stderr.trimEnd().split('\n').at(-1) ?? '').error;
     expect(told).toMatchObject({ code: expect.stringMatching(/state-unwritable|disk-full/), outcome: 'unknown' });

@@ -33,7 +33,7 @@ const ledgerFiles = ({ dir }: MigrationFixture, kind = ''): string[] =>
 async function carryOut(fixture: MigrationFixture, adapter: string, ...steps: string[]): Promise<void> {
   const head = `keyferry: 1\nplaybook: change\ndevices: { source: ${adapter} }\nprepare:\n`;
   fixture.write('change.yaml', head + steps.map((step) => `  - { ${step} }\n`).join(''));
-  await fixture.json(0, 'run', 'change.yaml', '--yes', '--home', 'elsewhere');
+  await fixture.json(0, 'run', 'change.yaml', '--yes', '--home', 'elsewhere', '--override', 'somebody changes keys');
 }
 
 const generate = (fixture: MigrationFixture, id: string): Promise<void> =>

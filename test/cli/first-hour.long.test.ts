@@ -63,7 +63,7 @@ test('a plan names the survey if the tools of the vendor may copy non-exportable
   const command = /copy the non-exportable keys: keyferry (survey .+)$/m.exec(plan)?.[1] ?? '';
   expect(await run(command)).toContain('key replicate');
   await run('simulator fill new --count 1 --prefix payments-');
-  expect(await run('plan cluster-to-cluster --device old=new --device new=old')).not.toContain(
+  expect(await run('plan cluster-to-cluster --device old=new --device new=old -i allow_lost=name')).not.toContain(
     'can copy the non-exportable keys',
   );
 });

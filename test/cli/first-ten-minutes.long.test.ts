@@ -119,7 +119,7 @@ test('resume latest only names an older run that destroys keys', async () => {
   const playbook = parse((await piped('playbooks classic-to-cloudhsm')).stdout);
   playbook.each.push({ do: 'classic.delete-key', with: { key: `\${{ key }}` } });
   writeFileSync(join(cwd, 'own.yaml'), stringify(playbook));
-  await startCli(['run', 'own.yaml', '--yes'], { cwd, signals: ctrlC(1) }).result;
+  await startCli(['run', 'own.yaml', '-i', 'prefix=', '--yes'], { cwd, signals: ctrlC(1) }).result;
   const { run } = (await piped('status --json')).json;
   await piped('run classic-to-cloudhsm --yes');
   const { code, stdout } = await startCli(['resume', 'latest'], { cwd, launcher: TERMINAL }).result;
@@ -141,7 +141,7 @@ test('Enter agrees only to what can be undone, also on simulated devices', async
   const enter = (line: string) => runCli(line.split(' '), { cwd, columns: COLUMNS, isOnScreen: true, answer: '' });
   expect(await enter('run classic-to-cloudhsm')).toMatchObject({ code: 2, stdout: expect.stringContaining('[y/N]') });
   const { stdout } = await enter('plan classic-to-cloudhsm -i extractable=true');
-  expect(stdout).toContain('Next: keyferry run classic-to-cloudhsm -i extractable=true\n');
+  expect(stdout).toContain('Next: keyferry run classic-to-cloudhsm -i extractable=true -i prefix=payments-\n');
   expect((await enter('run classic-to-cloudhsm -i extractable=true')).code).toBe(0);
   expect(await enter('rollback')).toMatchObject({ code: 2, stdout: expect.stringContaining('[y/N]') });
 });

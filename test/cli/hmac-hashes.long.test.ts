@@ -37,7 +37,7 @@ test('the plan shows a guessed hash, and the old keys stay until somebody confir
   await fixture.retire(0, 2);
 });
 
-test('32 bytes need no confirmation, and other lengths wait for a hash', async () => {
+test('32 bytes move with a guess that keeps the old key, and other lengths wait for a hash', async () => {
   const fixture = await withHmacKeys([
     { label: 'usual', bytes: 32 },
     { label: 'long', bytes: 128 },
@@ -45,12 +45,12 @@ test('32 bytes need no confirmation, and other lengths wait for a hash', async (
   fixture.describe(lines());
   const { stdout } = await fixture.keyferry('migrate', '--yes');
   expect(stdout).toContain('hmac_hash: sha256');
-  expect(stdout).not.toContain('guess');
   expect(await fixture.labels('target')).toEqual(['usual']);
+  expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'guessed-hash': 1 } });
 
   await fixture.migrate(0, '-i', 'hmac_hash=sha256');
   expect(await withHash(fixture, 'sha256')).toEqual(['long', 'usual']);
-  expect((await fixture.migrate(0)).runs).toEqual([]);
+  expect((await fixture.migrate(0, '-i', 'hmac_hash=sha256')).runs).toEqual([]);
 });
 
 test('a row counts more than a key file, and a key file more than the input', async () => {

@@ -43,7 +43,15 @@ test.for(everyNth(2, ['kms', 'vault']))(
       new RegExp(`a.dek is encrypted with the copy.*rollback ${cutOver}`),
     );
     expect(await fixture.opened()).toEqual(fixture.dataKeys);
-    for (const run of [cutOver, rewrap, move]) await fixture.json(0, 'rollback', run, '--yes');
+    for (const run of [cutOver, rewrap]) await fixture.json(0, 'rollback', run, '--yes');
+    // AWS KMS shows that the KEK has encrypted, but not for whom.
+    await fixture.json(
+      0,
+      'rollback',
+      move,
+      '--yes',
+      ...(target === 'kms' ? ['--override', 'only keyferry used it'] : []),
+    );
   },
 );
 

@@ -107,7 +107,7 @@ test('rotated keys with new labels get all their lost material back, and the map
   const each = [{ do: 'target.delete-imported-material', with: { key: '${{ key }}' } }];
   const loss = { keyferry: 1, playbook: 'lose', devices: { target: 'kms' }, keys: { from: 'target' }, each };
   fixture.write('lose.yaml', JSON.stringify(loss));
-  await fixture.json(0, 'run', 'lose.yaml', '--yes', '--home', 'other');
+  await fixture.json(0, 'run', 'lose.yaml', '--yes', '--home', 'other', '--override', 'the material is lost');
 
   const reimport = async (...args: string[]) =>
     (await fixture.keyferry('run', 'kms-reimport', ...options, '-i', 'lost=never', ...args)).stdout;

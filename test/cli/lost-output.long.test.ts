@@ -36,14 +36,14 @@ function emptyCluster(): void {
 }
 
 test('a run moves every key even if the reader of its output exits', async () => {
-  const { code, stderr } = shell('keyferry run playbook.yaml --yes | true');
+  const { code, stderr } = shell('keyferry run playbook.yaml -i prefix= --yes | true');
   expect([code, stderr]).toEqual([0, expect.not.stringContaining('Error')]);
   expect(await bench.keys('cluster')).toHaveLength(COUNT);
 });
 
 test('a run that cannot write its result moves every key, and exits with 8', async () => {
   emptyCluster();
-  const { code, stderr } = shell('keyferry run playbook.yaml --yes --home full > /dev/full');
+  const { code, stderr } = shell('keyferry run playbook.yaml -i prefix= --yes --home full > /dev/full');
   expect(code).toBe(8);
   expect(stderr).toMatch(
     /\nError: .*standard output.*ENOSPC.* \[output-unwritable\]\n {2}Next: .*keyferry status --home full\n$/,

@@ -211,6 +211,7 @@ test('files that are re-encrypted are not asked for again when another key gets 
   expect(waits(await fixture.migrate(4, '--allow-plaintext'))).toEqual(['cut-over']);
   await fixture.fill('late-', 1, { isExportable: false });
   expect((await fixture.keyferry('migrate', '--dry-run')).stdout).not.toContain('re-encrypted (');
-  const result = await fixture.migrate(0, '--cut-over');
-  expect([work(result), waits(result)]).toEqual([{ replace: 1, 'cut-over': 2 }, []]);
+  const result = await fixture.migrate(4, '--cut-over');
+  // The statement is older than the late key.
+  expect([work(result), waits(result)]).toEqual([{ replace: 1, 'cut-over': 2 }, ['data']]);
 });

@@ -1,15 +1,17 @@
 /** A name without an extension means a shipped playbook. No command ignores an edited copy of it without a word. */
+
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { withDefaultPrefix } from '../support/cli/sample-prefix.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
 
 const NAME = 'classic-to-cloudhsm';
 const shipped = (name: string): string => join(REPOSITORY, `playbooks/${name}.yaml`);
 const TEXT = readFileSync(shipped(NAME), 'utf8');
-const EDITED = TEXT.replace('default: payments-', 'default: mine-');
+const EDITED = withDefaultPrefix(TEXT, 'mine-');
 const APPROVED = TEXT.replace('  - id: wrapped\n', '  - id: wrapped\n    approval: { quorum: 2 }\n');
 const UNUSED = 'in this folder is not used';
 
@@ -53,7 +55,13 @@ test.each([
 ])('every command names a different copy with the extension %s', async (extension, text) => {
   const copy = `${NAME}.${extension}`;
   writeFileSync(at(copy), text);
-  for (const command of [['plan'], ['plan', '--format', 'html'], ['run', '--dry-run'], ['validate'], ['graph']]) {
+  for (const command of [
+    ['plan'],
+    ['plan', '-i', 'prefix=', '--format', 'html'],
+    ['run', '-i', 'prefix=', '--dry-run'],
+    ['validate'],
+    ['graph'],
+  ]) {
     const { code, stdout, stderr } = await cli(...command, NAME);
     expect([command, code, stdout + stderr]).toEqual([command, 0, expect.stringContaining(`${copy} ${UNUSED}`)]);
   }

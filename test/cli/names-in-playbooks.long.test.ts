@@ -16,7 +16,10 @@ async function generate(fixture: MigrationFixture, device: string, name: string,
   const [label, id] = name.split('/');
   const key = `type: aes, bits: 256, label: ${label}, id: "${id}", extractable: ${isExportable}`;
   const step = `{ do: ${device}.generate-key, with: { ${key} } }`;
-  fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { ${device}: pkcs11 }\nprepare: [${step}]\n`);
+  fixture.write(
+    'make.yaml',
+    `keyferry: 1\nplaybook: make\ndevices: { ${device}: pkcs11 }\ninputs: { allow_lost: { type: string, default: name } }\nprepare: [${step}]\n`,
+  );
   await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', 'maker');
 }
 
@@ -165,8 +168,8 @@ test('without the state directory, a renamed key gets no second successor with i
 
 test('keys that share an id on the old device get successors one after the other', async () => {
   const fixture = new MigrationFixture();
-  fixture.describe(STATED);
   for (const name of ['orders/01', 'bills/01']) {
+    fixture.describe(`inputs: { elsewhere: "no data under ${name}, says Anna" }`);
     await generate(fixture, 'source', name, false);
     expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
   }
@@ -175,7 +178,13 @@ test('keys that share an id on the old device get successors one after the other
 test('a step that runs once gives no taken label to a key that stays', async () => {
   const fixture = new MigrationFixture();
   await generate(fixture, 'target', 'master/01');
-  await expect(generate(fixture, 'target', 'master/02')).rejects.toThrow(/already has another key with the label/);
-  await generate(fixture, 'target', 'other/02');
+  const step = (label: string) => `{ do: target.generate-key, with: { type: aes, bits: 256, label: ${label} } }`;
+  const head = 'keyferry: 1\nplaybook: once\ndevices: { target: pkcs11 }';
+  fixture.write('once.yaml', `${head}\nprepare: [${step('master')}]\n`);
+  expect(await screenOf(fixture, 'run', 'once.yaml', '--yes')).toMatch(
+    /^exit 3.*already has another key with the label/,
+  );
+  fixture.write('once.yaml', `${head}\nprepare: [${step('other')}]\n`);
+  await fixture.json(0, 'run', 'once.yaml', '--yes');
   expect(await fixture.labels('target')).toEqual(['master', 'other']);
 });

@@ -65,7 +65,14 @@ test('plain runs find a renamed successor, from the re-encryption to the destruc
   for (const step of ['1-stop-encrypting', '2-stop-decrypting'])
     expect(await run(0, `retire-keys-${step}`, ...retiring)).toMatchObject({ migrated: 1 });
   await atDay(31, async () => {
-    await run(4, 'retire-keys-3-destroy', ...retiring);
+    const { items } = await fixture.json<{ items: { reason: string }[] }>(
+      3,
+      'plan',
+      'retire-keys-3-destroy',
+      ...retiring,
+    );
+    const [word] = /unconfirmed:\w+/.exec(items[0]?.reason ?? '') ?? [];
+    await run(4, 'retire-keys-3-destroy', ...retiring, '-i', `allow_lost=${word}`);
     await fixture.sign();
     await fixture.json(0, 'resume');
   });

@@ -99,8 +99,8 @@ test('a rehearsal has the lists and sample files, and no path leads back to the 
   fixture.write('lists/leave.csv', 'label,by,reason\nstays-0001,Anna Berg,the test system was shut down in May\n');
   const rows = [
     `${join(fixture.dir, 'secret.bin')},fixed-0001,aes-gcm,${'0a'.repeat(12)},beef,${'ab'.repeat(32)}`,
-    `"../../a, b/secret.bin",fixed-0001,aes-cbc,${'0b'.repeat(16)},,`,
-    `c.bin,old-0001,des3-cbc,0x1234567890123450,,`,
+    `"../../a, b/secret.bin",fixed-0001,aes-cbc,${'0b'.repeat(16)},,${'cd'.repeat(32)}`,
+    `c.bin,old-0001,des3-cbc,0x1234567890123450,,${'ef'.repeat(32)}`,
   ];
   fixture.write('lists/files.csv', `path,key,algorithm,iv,aad,sha256\n${rows.join('\n')}\n`);
   const paths = `keys: lists/keys.xlsx\nleave: lists/leave.csv\ndata: lists/files.csv\nrequests: ${fixture.dir}/csr`;

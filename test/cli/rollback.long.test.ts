@@ -65,7 +65,9 @@ describe('keyferry rollback', () => {
     const made = await migration(1);
     const first = await runIn(made);
     writeFileSync(join(made.dir, 'wipe.yaml'), WIPE);
-    const wiped = await runCli(['run', 'wipe.yaml', '--yes'], { cwd: made.dir });
+    const wiped = await runCli(['run', 'wipe.yaml', '--yes', '--override', 'somebody deletes a key'], {
+      cwd: made.dir,
+    });
     expect(wiped.code, wiped.stderr).toBe(0);
     expect(await made.keys('cluster')).toEqual([]);
     const second = await runIn(made);
@@ -88,7 +90,7 @@ describe('keyferry rollback', () => {
     const killed = startCli(['rollback', first, '--yes'], { cwd: made.dir, signals: [atDeletion] });
     expect((await killed.result).signal).toBe('SIGKILL');
     writeFileSync(join(made.dir, 'wipe.yaml'), WIPE);
-    await runCli(['run', 'wipe.yaml', '--yes'], { cwd: made.dir });
+    await runCli(['run', 'wipe.yaml', '--yes', '--override', 'somebody deletes a key'], { cwd: made.dir });
     const second = await runIn(made);
     const resumed = await runCli(['resume', first], { cwd: made.dir });
     expect(resumed.code, resumed.stderr).toBe(1);

@@ -23,6 +23,7 @@ const migrated = preparedOnce(async () => {
   });
   fixture.write('files.csv', `path,key,algorithm,iv\na.enc,orders,aes-cbc,${iv.toString('hex')}\n`);
   fixture.describe(`data: files.csv\n${INPUTS}`);
+  fixture.acceptResults();
   await fixture.migrate(0, '--allow-plaintext', '--cut-over');
   return fixture;
 });

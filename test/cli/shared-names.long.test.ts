@@ -17,7 +17,10 @@ const threeTokens = (): MigrationFixture =>
 
 async function generate(fixture: MigrationFixture, device: string, label = 'master', id = '01'): Promise<void> {
   const step = `{ do: ${device}.generate-key, with: { type: aes, bits: 256, label: ${label}, id: "${id}", extractable: true } }`;
-  fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { ${device}: pkcs11 }\nprepare: [${step}]\n`);
+  fixture.write(
+    'make.yaml',
+    `keyferry: 1\nplaybook: make\ndevices: { ${device}: pkcs11 }\ninputs: { allow_lost: { type: string, default: name } }\nprepare: [${step}]\n`,
+  );
   await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', 'maker');
 }
 

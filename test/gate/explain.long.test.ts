@@ -35,6 +35,7 @@ test('names the proofs of a replaced key, by its label or id, and the library re
     files: 'seen',
     'unlisted-data': 'statement',
     name: 'seen',
+    'old-versions': 'consent',
   });
   const [object] = document.explained ?? [];
   expect(object?.needs.map(({ need }) => need)).toEqual(NEED_NAMES);

@@ -71,7 +71,7 @@ export function questionOf(kind: QuestionKind, { gate, keys, file, arrival, late
     'planned-switch-off': { ...key, loss: 'use', expected },
     'planned-destroy': { ...key, loss: 'key', expected },
     'public-key': { ...key, loss: 'key' },
-    rollback: { ...copy, isRollback: true },
+    rollback: { ...copy, isRollback: true, finishedAt: 0 },
     'clean-up': { ...copy, isRollback: false },
     'file-rollback': { loss: 'file', path: file, digest: undefined },
   };

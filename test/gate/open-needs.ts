@@ -269,6 +269,22 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     blocks: ['check', 'destroy', 'planned-destroy'],
   },
   {
+    need: 'old-versions',
+    name: 'nobody accepts a conversion without a digest',
+    prepare: converted,
+    spoil: (fixture) => fixture.describe(LISTED),
+    arrival: 'successor',
+    says: /nothing confirms the conversion of .*a\.bin/,
+    blocks: ['check', 'destroy', 'planned-destroy'],
+  },
+  {
+    need: 'applications',
+    name: 'AWS KMS does not rule out a use of the copy since its run',
+    prepare: () => migrated(4, oneKey({}, simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`))),
+    says: /if no application and no data need the copy/,
+    blocks: ['rollback'],
+  },
+  {
     need: 'unlisted-data',
     name: 'nobody speaks for the data of a replaced key',
     prepare: () => migrated(4, oneKey({ isExportable: false })),

@@ -181,7 +181,7 @@ test('a public key that the other site has lost keeps the pair, until the handov
   expect(await sites.check()).toMatch(CAN_GO);
 
   sites.rewriteReceipts((text) => text.replace(/,"conventions":.*/, '}'));
-  expect(await sites.check()).toMatch(/^exit 0.*do not record the public key of a copy/);
+  expect(await sites.check()).toMatch(/^exit 5.*nothing shows the public key of a copy/);
 });
 
 test('step 1 restricts the public key of a confirmed pair too', async () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import { yubiHsm } from '../sequences/names/yubihsm.ts';
+import { addLosses } from '../support/migration/accepted-results.ts';
 import { MigrationFixture, preparedOnce, simulated, work } from '../support/migration/migration-fixture.ts';
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
@@ -17,6 +18,8 @@ trust: [{ keys: [inbox], statement: "all verifiers have the new key, says Ada" }
 const FIXED = { attributes: { EXTRACTABLE: false } };
 
 type Token = Parameters<Parameters<typeof onToken>[2]>[0];
+/** The first statement does not cover a key that is newer than it. */
+const RESTATED = LINES.replace('says Ada', 'says Ada about the new key too');
 
 function labelled({ module, session }: Token, label: string): readonly bigint[] {
   return module.findObjects(session, template({ LABEL: label }));
@@ -60,6 +63,7 @@ const converted = preparedOnce(async () => {
   fixture.write('files.csv', `path,key,algorithm,iv\na.enc,orders,aes-cbc,${IV.toString('hex')}\n`);
   fixture.write('keys.csv', 'label\norders\nmail\ninbox\n');
   fixture.describe(LINES);
+  fixture.acceptResults();
   await fixture.migrate(4, '--allow-plaintext');
   return fixture;
 });
@@ -141,6 +145,7 @@ test('after a rotation by label, the file stays with the renamed key, and the ne
   expect(stdout).toContain('still needed for 1 of');
 
   fixture.write('keys.csv', 'label,new-label,new-id\norders,orders-2025,25\norders-2024,,\nmail,,\ninbox,,\n');
+  fixture.describe(RESTATED);
   expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({ replace: 1 });
 
   // Either key may have encrypted a file that is listed only now.
@@ -151,6 +156,7 @@ test('after a rotation by label, the file stays with the renamed key, and the ne
   const blocked = await fixture.keyferry('migrate', '--yes', '--allow-plaintext');
   expect(blocked.stdout).toContain('"orders" may mean the secret key "orders-2024"');
   list('orders-2024');
+  addLosses(join(fixture.dir, 'migration.yaml'), [`iv:${IV.toString('hex')}`]);
   await fixture.migrate(0, '--allow-plaintext', '--cut-over');
 });
 
@@ -163,6 +169,7 @@ test('a file keeps the successor of a deleted key, although a new successor take
   await generateSecret(fixture, 'orders', FIXED);
   await fixture.keyferry('check');
   await rename(fixture, 'target', { orders: { LABEL: 'aside', ID: 'aside' } });
+  fixture.describe(RESTATED);
   expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toMatchObject({ replace: 1 });
   expect(await fixture.labels('target')).toEqual(['aside', 'inbox', 'mail', 'orders']);
   expect(readFileSync(join(fixture.dir, 'files.csv.new'), 'utf8')).toContain('a.enc,aside,');
@@ -175,7 +182,7 @@ test('after a rotation by label, a blocked file counts once, and holds up the ad
   fixture.write('keys.csv', 'label,new-label,new-id\norders,orders-2025,25\norders-2024,,\nmail,,\ninbox,,\n');
   fixture.write('b.enc', readFileSync(join(fixture.dir, 'a.enc')));
   const rows = readFileSync(join(fixture.dir, 'files.csv'), 'utf8');
-  fixture.write('files.csv', `${rows}b.enc,orders,aes-cbc,${IV.toString('hex')}\n`);
+  fixture.write('files.csv', `${rows}b.enc,orders,aes-cbc,${'ab'.repeat(16)}\n`);
 
   for (const _ of [1, 2]) {
     const { stdout } = await fixture.keyferry('migrate', '--yes', '--allow-plaintext');

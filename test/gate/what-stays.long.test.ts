@@ -21,10 +21,10 @@ const moved = preparedOnce(async () => {
   return fixture;
 });
 
-function runSteps(fixture: MigrationFixture, each: readonly object[]): Promise<string> {
+function runSteps(fixture: MigrationFixture, each: readonly object[], ...options: string[]): Promise<string> {
   const devices = { source: 'pkcs11', target: 'pkcs11' };
   fixture.write('own.yaml', JSON.stringify({ keyferry: 1, playbook: 'own', devices, keys: { from: 'source' }, each }));
-  return screenOf(fixture, 'run', 'own.yaml', '--yes');
+  return screenOf(fixture, 'run', 'own.yaml', '--yes', ...options);
 }
 
 test('a copy that the same run destroys does not vouch for its source', async () => {
@@ -41,7 +41,7 @@ test('a copy that the same run destroys does not vouch for its source', async ()
 
 test('a playbook that finds a key and deletes it is not called done before', async () => {
   const fixture = await moved();
-  const screen = await runSteps(fixture, [FIND_COPY, DELETE_COPY]);
+  const screen = await runSteps(fixture, [FIND_COPY, DELETE_COPY], '--override', 'nobody uses the copy');
   expect(screen).not.toContain('done before');
   expect([await fixture.labels('source'), await fixture.labels('target')]).toEqual([[KEY], []]);
 });
@@ -102,6 +102,7 @@ test('a tried backup still counts for an HMAC key in AWS KMS after the key is sw
   const [fingerprint] = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/.exec(opened) ?? [];
   await fixture.json(0, 'run', 'hsm-backup', '-i', `fingerprint=${fingerprint}`, '--yes');
   await fixture.json(0, 'run', 'hsm-backup-trial', ...onSpare);
+  fixture.describe('inputs: { hmac_hash: sha256 }');
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
   expect((await fixture.json<CheckDocument>(0, 'check')).counts).toEqual({ same: 1 });

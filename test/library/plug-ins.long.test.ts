@@ -30,7 +30,7 @@ function aFixture(code = SOURCE, { hasOwnCopy = false } = {}) {
   const keyferry = join(fixture.dir, 'node_modules/keyferry');
   mkdirSync(join(fixture.dir, 'node_modules/vault-adapter'), { recursive: true, mode: 0o755 });
   if (hasOwnCopy)
-    for (const part of ['package.json', 'dist/adapter.js', 'dist/device', 'dist/primitives'])
+    for (const part of ['package.json', 'dist/adapter.js', 'dist/device', 'dist/primitives', 'node_modules/@exodus'])
       cpSync(join(REPOSITORY, part), join(keyferry, part), { recursive: true });
   else symlinkSync(REPOSITORY, keyferry);
   const install = (version: string) =>

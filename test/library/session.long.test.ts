@@ -95,10 +95,15 @@ describe('the guards', () => {
   test('refuse plaintext unless the consent is true', async () => {
     const { fixture, session } = await aFixture({ old: 'adapter: cloudhsm', new: 'adapter: cloudhsm' });
     const playbook = 'cluster-to-cluster-plaintext';
+    const inputs = { prefix: '' };
     for (const options of [{}, { allowPlaintext: 'false' as unknown as boolean }])
-      await expect(session.run(playbook, options)).rejects.toMatchObject(refusal('plaintext-not-allowed'));
+      await expect(session.run(playbook, { inputs, ...options })).rejects.toMatchObject(
+        refusal('plaintext-not-allowed'),
+      );
     expect(await fixture.keys('new')).toEqual([]);
-    expect(await session.run(playbook, { allowPlaintext: true })).toMatchObject({ summary: { migrated: KEYS } });
+    expect(await session.run(playbook, { inputs, allowPlaintext: true })).toMatchObject({
+      summary: { migrated: KEYS },
+    });
   });
 
   test('refuse another digest, an answer that is not true, and options that are no values', async () => {

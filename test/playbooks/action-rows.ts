@@ -65,6 +65,7 @@ const onKey = (action: string, args: object = {}): WrittenStep => ({ do: action,
 /** A playbook with these steps for each key of one device. */
 const forKeys = (role: string, adapter: string, each: readonly WrittenStep[], where = 'key.class == "secret"') => ({
   devices: { [role]: adapter },
+  inputs: { without_successor: { type: 'boolean', default: true } },
   keys: { from: role, where },
   each,
 });

@@ -224,7 +224,7 @@ describe('a rollback', () => {
   test('does not change another key that has taken the name', async () => {
     const fixture = await ownMove({ each: [set('derive', true)] });
     const run = await fixture.runOwn();
-    fixture.writePlaybook({ each: [DELETE] });
+    fixture.writePlaybook({ inputs: { without_successor: { type: 'boolean', default: true } }, each: [DELETE] });
     await fixture.runOwn();
     const generate = { type: 'aes', bits: 256, label: 'pay-0001', attributes: { derive: true, encrypt: true } };
     const id = JSON.parse((await fixture.run('report', run, '--json')).stdout).items[0].source.locator.id;

@@ -243,7 +243,7 @@ test('a wrapping key is named after a rollback, until a run has seen that anothe
   const deletions = await deletionsIn(fixture);
   expect(deletions).toHaveLength(2);
   for (const command of deletions) {
-    await fixture.json(...command, '--yes', '--home', 'other-tool', '--override', 'another tool deletes it');
+    await fixture.json(...command, '--yes', '--home', 'other-tool', '-i', 'without_successor=true');
     await fixture.json(...command, '--yes');
   }
   const { stdout } = await fixture.keyferry('overview');

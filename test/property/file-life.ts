@@ -62,6 +62,7 @@ export class FileLife {
   async play(steps: readonly Step[]): Promise<void> {
     await this.#fixture.fill('archive-', 1, { isExportable: this.#kind.key === 'moved' });
     this.#fixture.describe(`${this.#kind.list}: files.csv\n${STATED}`);
+    this.#fixture.acceptResults();
     this.write('source');
     this.#backup = [this.#content, this.#read('a'), this.#read(LISTS.source)];
     for (const step of steps) {

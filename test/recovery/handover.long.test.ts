@@ -82,7 +82,7 @@ test(`all ${objects.length} keys arrive once, although each run is killed ${KILL
     ...killed,
     home: 'berlin',
     seed: 2,
-    run: ['run', '3-unpack.yaml', '-i', 'name=h', '--yes'],
+    run: ['run', '3-unpack.yaml', '-i', 'name=h', '-i', 'allow_lost=signature', '--yes'],
   });
   expect(withoutEmptyObjects(unpacked)).toMatchObject({ state: 'done', summary: all, leftovers: [] });
   expect(look('berlin').filter(({ label }) => label !== 'h' && label !== '')).toEqual(before);

@@ -2,6 +2,7 @@
  * Kills a run again and again with kill -9. No key may be lost or exist twice, and the journal's hash chain must stay
  * valid.
  */
+
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -9,6 +10,7 @@ import { openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts'
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { runKilling, withoutEmptyObjects } from '../support/cli/killed-runs.ts';
+import { withDefaultPrefix } from '../support/cli/sample-prefix.ts';
 import {
   copyHome,
   keyName,
@@ -81,7 +83,7 @@ describe('a run that is killed with kill -9', () => {
     const { dir, env, source, reopen } = softHsm;
     rmSync(join(dir, '.keyferry'), { recursive: true, force: true });
     const playbook = readFileSync(join(REPOSITORY, 'playbooks/classic-to-cloudhsm.yaml'), 'utf8');
-    writeFileSync(join(dir, 'playbook.yaml'), `${playbook.replace('payments-', `${verify}-`)}\nverify: ${verify}\n`);
+    writeFileSync(join(dir, 'playbook.yaml'), `${withDefaultPrefix(playbook, `${verify}-`)}\nverify: ${verify}\n`);
     for (let n = 0; n < count; n += 1)
       source.make({ type: 'aes', label: `${verify}-${n % 50}`, id: Buffer.from([seed & 255, n >> 8, n & 255]) });
     const before = source.see();

@@ -147,9 +147,11 @@ it('a run that retired keys has nothing to verify, and its report says what it d
 
 it('the runs that later plans depend on are never pruned', async () => {
   const fixture = await prepared(2);
-  const step = '{ do: target.generate-key, with: { type: aes, bits: 256, label: other } }';
-  fixture.write('other.yaml', `keyferry: 1\nplaybook: other\ndevices: { target: pkcs11 }\nprepare:\n  - ${step}\n`);
-  for (const _ of [1, 2]) await fixture.json('run', 'other.yaml', '--yes');
+  for (const label of ['one', 'two']) {
+    const step = `{ do: target.generate-key, with: { type: aes, bits: 256, label: ${label} } }`;
+    fixture.write('other.yaml', `keyferry: 1\nplaybook: other\ndevices: { target: pkcs11 }\nprepare:\n  - ${step}\n`);
+    await fixture.json('run', 'other.yaml', '--yes');
+  }
   expect((await fixture.json('runs', 'prune', '--keep', '1', '--yes')).pruned).toHaveLength(1);
   const { runs } = (await fixture.json('runs')) as { runs: readonly { playbook: string }[] };
   // Both retirements begin at the same time, because the clock stands still. So their order is random.
@@ -219,7 +221,7 @@ it('a paused run proves nothing until it has ended', async () => {
 it('a key is not destroyed while a listed file needs it', async () => {
   const fixture = await prepared();
   const files = filesUnder(fixture);
-  files.add('invoice.bin', 'aes-cbc', randomBytes(100), { key: 'payments-0001' });
+  files.add('invoice.bin', 'aes-gcm', randomBytes(100), { key: 'payments-0001' });
   files.writeManifest();
   await atDay(-31, async () => {
     await fixture.json('run', 'reencrypt-data.yaml', '--yes', ...REENCRYPTING);

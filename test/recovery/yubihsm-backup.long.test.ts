@@ -209,7 +209,7 @@ const WAYS: readonly [Way, Way] = [
   {
     route: 'backup',
     counts: { total: LEAVING + 2, migrated: LEAVING + 1, skipped: 1, failed: 0, pending: 0, needsAttention: 0 },
-    exitCode: 0,
+    exitCode: 1,
     expectDone: expectBackedUp,
   },
   {
@@ -231,7 +231,7 @@ async function expectDone(way: Way, fixture: YubiFixture, before: Objects, resul
 async function jobFor(way: Way): Promise<{ readonly job: BackupJob; readonly before: Objects }> {
   const job = await newBackupJob(makeObjects);
   const before = await objectsOn(job.fixture, 'token');
-  if (way.route === 'restore') expect(await job.run('backup')).toMatchObject({ state: 'done', exitCode: 0 });
+  if (way.route === 'restore') expect(await job.run('backup')).toMatchObject({ state: 'done', exitCode: 1 });
   return { job, before };
 }
 

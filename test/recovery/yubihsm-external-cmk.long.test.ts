@@ -2,6 +2,7 @@
  * Tests that a key which the playbook external-cmk has escrowed can replace the original: KMS accepts it as the same
  * material, and refuses any other key.
  */
+
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { expect, it } from 'vitest';
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
 import { capabilityNames } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import type { KeyDevice } from '../../src/device/adapter.ts';
+import { withDefaultPrefix } from '../support/cli/sample-prefix.ts';
 import { journalOf } from '../support/engine/engine-harness.ts';
 import { keysInKms } from '../support/kms/kms-route-oracle.ts';
 import {
@@ -40,11 +42,13 @@ const DONE = { state: 'done', exitCode: 0, error: null, leftovers: [] };
 
 /** kms-reimport with the devices and the inputs that the documentation gives for this. */
 function reimport(): string {
-  return readFileSync(join(import.meta.dirname, '../../playbooks/kms-reimport.yaml'), 'utf8')
+  return withDefaultPrefix(
+    readFileSync(join(import.meta.dirname, '../../playbooks/kms-reimport.yaml'), 'utf8'),
+    'aws-cmk',
+  )
     .replaceAll('cluster', 'token')
     .replace('token: key-source', 'token: yubihsm')
     .replace('do: token.wrap-secret-key', 'do: token.wrap-secret-key\n        exposes: plaintext')
-    .replace('default: payments-', 'default: aws-cmk')
     .replace('default: alias/keyferry/', 'default: alias/')
     .replace('default: ask', 'default: never');
 }

@@ -28,6 +28,7 @@ export async function faultyBuild(replacements: readonly Replacement[]): Promise
     writeFileSync(path, parts.join(replacement));
   }
   const program = join(root, 'test/support/cli/cli-in-process.js');
-  cpSync(supportProgram('cli/cli-in-process'), program);
+  for (const name of ['cli/cli-in-process', 'cli/sample-prefix'])
+    cpSync(supportProgram(name), join(root, `test/support/${name}.js`));
   return ((await import(program)) as { readonly runCli: CommandLine }).runCli;
 }

@@ -24,7 +24,8 @@ async function migrated({ signs = false, label = 'payments-rsa-pub' } = {}): Pro
     for (const handle of await module.findObjects(session, template({ CLASS: CKO.PRIVATE_KEY })))
       await module.C_SetAttributeValue(session, handle, template({ SIGN: signs }));
   });
-  await player.continue(referee, theme.recipe.slice(0, 3), 'rsa');
+  // The last command takes up the consent to the converted data key.
+  await player.continue(referee, [...theme.recipe.slice(0, 3), 'migrate'], 'rsa');
   return referee;
 }
 
@@ -168,15 +169,15 @@ describe('a prefix that selects a private key, but not its public key', () => {
     expect(stdout).toContain(`rollback ${ofPublicKey} --home home, then keyferry rollback ${ofPrivateKey}`);
   });
 
-  it('is named in the plan of step 2 whenever the public key encrypts', async () => {
+  it('holds up step 2 whenever the public key encrypts', async () => {
     const referee = await migrated({ label: 'other-pub' });
     const planOfStep2 = () => keyferry(referee, 'retire', '--step', '2', '--dry-run');
-    expect(await planOfStep2()).toContain(STILL_ENCRYPTS);
+    expect(await planOfStep2()).toContain('has not passed step 1');
 
     await keyferry(referee, 'retire', '--step', '1', '--yes');
-    expect(await planOfStep2()).not.toContain(STILL_ENCRYPTS);
+    expect(await planOfStep2()).not.toContain('has not passed step 1');
 
     switchOnPublicKey(referee.fixture.path('source'), 'other-pub');
-    expect(await planOfStep2()).toContain(STILL_ENCRYPTS);
+    expect(await planOfStep2()).toContain('has not passed step 1');
   });
 });

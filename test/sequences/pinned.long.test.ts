@@ -127,7 +127,10 @@ describe('sequences of commands and accidents', () => {
     expect(forgotten.code).toBe(0);
     expect(forgotten.json).toMatchObject({
       next: 'keyferry migrate --cut-over --home home',
-      openWork: [{ what: 'file-cut-over', isDue: true }],
+      openWork: [
+        { what: 'file-cut-over', isDue: true },
+        { what: 'old-versions', isDue: false },
+      ],
     });
     expect((await migrate('--cut-over')).json.next).toBe('keyferry retire --step 1 --home home');
   });

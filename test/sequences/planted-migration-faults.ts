@@ -178,7 +178,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'check does not count the statement in the migration',
-    replacements: [atStartOf(LEDGER, 'statementOf(key)', 'return this.find(key)?.statement?.text ?? null;')],
+    replacements: [atStartOf(LEDGER, 'statementOf(key, typed)', 'return this.find(key)?.statement?.text ?? null;')],
     sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['finish'] },
     violation: /^no-progress/,
   },

@@ -45,10 +45,10 @@ describe('what release 71f943f2 stored', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['Date'], now: NEXT_DAY, shouldAdvanceTime: true }));
   afterEach(() => void vi.useRealTimers());
 
-  test('a denial and a lost use count, and two receipts are enough', async () => {
+  test('a denial and a lost use count, and the other two receipts need a new answer', async () => {
     expect(await findingsOf(await open('handover', 'london'), 'source', 'parcel')).toMatchObject({
-      result: { open: 2, total: 4 },
-      findings: { 'payments-0002': 'denied', 'payments-0003': 'lost-use' },
+      result: { open: 4, total: 4 },
+      findings: { 'payments-0001': 'taken-name', 'payments-0002': 'denied', 'payments-0003': 'lost-use' },
     });
   });
 

@@ -128,7 +128,7 @@ const lacksFormatStatement = (entry: KeyEntry, ledger: Ledger): boolean =>
 function isFaulty({ objection }: KeyEntry): boolean {
   return (
     objection !== undefined &&
-    !['in-use', 'escrow-device', 'escrow', 'guessed-hash'].includes(FINDINGS[objection.finding].task)
+    !['in-use', 'escrow-device', 'escrow', 'guessed-hash', 'old-versions'].includes(FINDINGS[objection.finding].task)
   );
 }
 

@@ -46,7 +46,8 @@ export const isArrivalFact = (fact: Fact | null): fact is FreshArrival['kind'] =
 
 /** Returns what the step takes away from a key, or null if it need not pass the gate for that. */
 export function lossOf(step: Step, playbook: Steps): KeyQuestion['loss'] | null {
-  const { establishes, effect, role } = step.spec;
+  const { establishes, effect, role, keepsKeys } = step.spec;
+  if (keepsKeys === true) return null;
   if (establishes === 'encryption-off' || establishes === 'decryption-off' || role?.kind === 'retire') return 'use';
   return effect === 'destroy' && step.target !== FILES && !deletesOnlyTemporaryObjects(step, playbook) ? 'key' : null;
 }

@@ -101,7 +101,10 @@ export async function takenNameFindings(
   const device = devices.get(step.target)?.settings.name;
   const vacated = draft.changedKeys?.vacatedNames() ?? [];
   const shared = findings.find(({ sharedName }) => sharedName !== undefined)?.sharedName;
-  if (record !== null && shared !== undefined && fact === 'copy') {
+  // Only that step can tell whether a key of this name has the material of a file without a fingerprint.
+  const isSealed =
+    record?.locator.fingerprint === null && playbook.each.some(({ action }) => action === 'compare-sealed');
+  if (record !== null && shared !== undefined && fact === 'copy' && !isSealed) {
     const question = { old: record.locator, name: shared, hasArrived: false, vacated };
     if (await gate.hasForeignNamesake(question)) {
       const fault = `${device} already has a key with this label and id that is not known to be its copy`;

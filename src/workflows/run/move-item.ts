@@ -127,7 +127,7 @@ async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['
     return null;
   }
   // Only `migrate` makes a new plan for a skipped key.
-  const isFailure = edit === null && (migration === undefined || run.generation > 1);
+  const isFailure = edit === null && (migration === undefined || run.isRetry);
   const state = end !== 'undone' ? 'needs-attention' : isFailure ? 'failed' : 'skipped';
   const reason = end === 'undone' ? why : `${why}, but the run had begun it: ${end.problem}`;
   const error = isFailure ? new KeyferryError('key-stale', reason, { hint: RETRY_HINT }) : null;

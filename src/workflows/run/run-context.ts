@@ -51,6 +51,7 @@ export class RunContext implements RunBasis {
   readonly gate: Gate;
   readonly contestedKeys: ContestedKeys;
   readonly isResumed: boolean;
+  readonly isRetry: boolean;
   readonly isShared: boolean;
   /** True if another machine owns the run. */
   readonly isHelper: boolean;
@@ -74,8 +75,9 @@ export class RunContext implements RunBasis {
     {
       generation,
       isResumed,
+      isRetry = false,
       isHelper = false,
-    }: Pick<RunContext, 'generation' | 'isResumed'> & Partial<Pick<RunContext, 'isHelper'>>,
+    }: Pick<RunContext, 'generation' | 'isResumed'> & Partial<Pick<RunContext, 'isHelper' | 'isRetry'>>,
   ) {
     const { journal } = owned;
     this.id = journal.run;
@@ -127,6 +129,7 @@ export class RunContext implements RunBasis {
       },
     });
     this.isResumed = isResumed;
+    this.isRetry = isRetry;
     this.isShared = owned.sharedWork !== undefined;
     this.isHelper = isHelper;
     this.mayHaveUncompared = isResumed || this.isShared;

@@ -247,7 +247,8 @@ test('a device that cannot change ids tries a backup, and marks only a new pair'
   await backUp(fixture);
   expect(await fixture.summaryAt('target', ...TRIAL)).toMatchObject({ migrated: 1 });
   expect((await pairOn(fixture)).map(opensBackup)).toEqual([false, false]);
-  rmSync(join(fixture.folder, 'to.pem'));
-  await fixture.open('target', '-i', 'purpose=backup');
-  expect((await pairOn(fixture)).filter(opensBackup)).toHaveLength(2);
+  const other = new FolderFixture();
+  other.editDevices('target: { adapter: pkcs11', 'target: { adapter: cloudhsm');
+  await other.open('target', '-i', 'purpose=backup');
+  expect((await pairOn(other)).filter(opensBackup)).toHaveLength(2);
 });

@@ -68,7 +68,7 @@ test('a file that was cut off, changed, lost or added blocks its own key', async
   expect(skipping.summary).toMatchObject({ migrated: 3 });
 });
 
-test('a list without a good signature does not count, and a plan says when nobody asks for signatures', async () => {
+test('a list without a good signature does not count', async () => {
   const { fixture, folder } = await packed();
   const [signature = ''] = readdirSync(folder).filter((name) => name.endsWith('.sig'));
   const path = join(folder, signature);
@@ -80,10 +80,6 @@ test('a list without a good signature does not count, and a plan says when nobod
   // E-mails carry signatures as text.
   writeFileSync(path, bytes.toString('base64'));
   expect(Object.values(await reasons(fixture, ...UNPACK))).toEqual([null, null, null]);
-  const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
-  fixture.write('devices.yaml', devices.replace(/\n.*signed-by: .*pem \]/, ''));
-  const { warnings } = await fixture.json('plan', ...UNPACK);
-  expect((warnings as string[]).join()).toMatch(/nobody's signature is asked for/);
 });
 
 test('keys are wrapped only for the public key whose fingerprint somebody has read out', async () => {

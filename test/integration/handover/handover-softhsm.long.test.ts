@@ -113,7 +113,7 @@ test('each place types one command, and all keys arrive as if the HSMs had been 
   // The state directory knows that the secret which may be a password has not changed.
   expect(await counts('london', ...pack)).toMatchObject({ migrated: 0, skipped: 5 });
 
-  const unpack = ['handover-3-unpack', '-i', 'name=berlin-2026'];
+  const unpack = ['handover-3-unpack', '-i', 'name=berlin-2026', '-i', 'allow_lost=signature'];
   expect(await counts('berlin', ...unpack)).toMatchObject({ total: 5, migrated: 5 });
   expect(await counts('berlin', ...unpack)).toMatchObject({ migrated: 0, skipped: 5 });
   expect(await counts('berlin', 'handover-4-close', '-i', 'name=berlin-2026')).toMatchObject({ total: 2, migrated: 2 });

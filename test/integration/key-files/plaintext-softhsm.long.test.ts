@@ -55,7 +55,7 @@ describe('a migration with SoftHSM tokens', () => {
       join(migration.dir, 'empty.yaml'),
       'keyferry: 1\nplaybook: empty\ntitle: Empty\ndevices: { new: cloudhsm }\nkeys: { from: new }\neach:\n  - do: new.delete-key\n    with: { key: "${{ key }}" }\n',
     );
-    const emptied = await run('run', 'empty.yaml', '--yes', '--json');
+    const emptied = await run('run', 'empty.yaml', '--yes', '--json', '--override', 'somebody deletes a key');
     expect(emptied.code, emptied.stderr).toBe(0);
   }
 

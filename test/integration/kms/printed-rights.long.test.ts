@@ -102,7 +102,7 @@ describe('the IAM policy', () => {
       'ec-derive',
     );
     await generate(fixture, 'hmac-sign-held', 'ec-sign-held');
-    const more = inputs({ subject: 'CN={label}' });
+    const more = inputs({ subject: 'CN={label}', hmac_hash: 'sha256' });
     fixture.describe(`escrow: spare\ndeks: deks.csv\n${more}\n${trusting('hmac-sign-held', 'ec-sign-held')}`);
     expect(await migrateToTheEnd(fixture)).toMatchObject({
       escrow: 7,

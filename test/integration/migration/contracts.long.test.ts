@@ -90,7 +90,7 @@ describe('a role with a contract', () => {
 });
 
 describe('mechanism: auto', () => {
-  test('chooses for each key, and the digest of a plan in format 2 covers the choice', async () => {
+  test('chooses for each key, and the digest of its plan covers the choice', async () => {
     const fixture = aFixture();
     await withSecrets(fixture, 100, 200, 512);
     const plan = await planOf(fixture, 'to-hsm', ...QUICK, '--out', 'first.plan');
@@ -99,7 +99,7 @@ describe('mechanism: auto', () => {
       'secret-200': 'rsa-oaep-sha1',
       'secret-512': 'rsa-aes-kwp-sha256',
     });
-    expect([plan.format, (await planOf(fixture, 'hsm-to-hsm')).format]).toEqual([2, 1]);
+    expect(plan.format).toBe(5);
     expect((await fixture.keyferry('plan', 'show', 'first.plan')).stdout).toMatch(
       /^Wrapping: .*rsa-oaep-sha1 for 1 key/m,
     );

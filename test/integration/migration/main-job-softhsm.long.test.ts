@@ -70,6 +70,7 @@ test('the main job ends without --override, and the new token reads every file',
   fixture.write('files.csv', `path,key,algorithm,iv\n${rows.join('')}`);
   fixture.write('keys.csv', KEYS);
   fixture.describe(LISTS);
+  fixture.acceptResults();
 
   expect(work(await fixture.migrate(0, '--wave', 'first'))).toEqual({ move: 2 });
   expect(labelsOn(next)).toEqual(['orders-2027', 'www-2027', 'www-2027']);

@@ -67,6 +67,7 @@ test.each(
       .join('')}`,
   );
   fixture.describe(`deks: deks.csv\n${STATED}`);
+  fixture.acceptResults();
 
   for (const options of [['--cut-over'], []])
     expect(await screenOf(fixture, 'migrate', '--yes', ...options)).toMatch(/^exit 4.*CMS messages wait for them/);

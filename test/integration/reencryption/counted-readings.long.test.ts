@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { basename } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { withListedFiles } from '../../support/files/listed-data.ts';
+import { OLD_KEY, withListedFiles } from '../../support/files/listed-data.ts';
 
 async function readingsDuring(work: () => Promise<unknown>) {
   const spies = { record: vi.spyOn(fs, 'readFileSync'), file: vi.spyOn(fs, 'openSync') };
@@ -22,6 +22,8 @@ async function readingsDuring(work: () => Promise<unknown>) {
 test('each phase reads a record and its file once, and the run reads both again', async () => {
   const fixture = await withListedFiles();
   await fixture.migrate(4, '--allow-plaintext');
+  const { stdout } = await fixture.keyferry('check', '--explain', OLD_KEY);
+  expect(stdout).toContain('unconfirmed:');
   expect
     .soft(await readingsDuring(() => fixture.migrate(0, '--cut-over', '--dry-run')))
     .toEqual({ record: 1, file: 1 });

@@ -101,10 +101,12 @@ test('old transit keys open their data keys of every version, also with RSA and 
   }
   await server.call('POST', 'old/keys/payments/config', { min_decryption_version: 2 });
   const input = ['-i', 'manifest=deks.csv', '--yes'];
-  const { stdout, stderr } = await fixture.keyferry('run', 'rewrap-data-keys', ...input, '--allow-plaintext');
+  const rewrap = ['run', 'rewrap-data-keys', ...input, '--allow-plaintext'];
+  expect((await fixture.keyferry(...rewrap)).stdout).toContain('add aad to the input allow_lost');
+  const { stdout, stderr } = await fixture.keyferry(...rewrap, '-i', 'allow_lost=aad');
   expect(stdout + stderr).toContain('does not decrypt it');
   await server.call('POST', 'old/keys/payments/config', { min_decryption_version: 1 });
-  await fixture.json(0, 'run', 'rewrap-data-keys', ...input, '--allow-plaintext');
+  await fixture.json(0, ...rewrap, '-i', 'allow_lost=aad');
   await fixture.json(0, 'run', 'commit-data', ...input);
   expect(new Map(fixture.rows().map((row) => [row.path, openedBy(fixture, 'new', row)]))).toEqual(fixture.dataKeys);
   expect(fixture.rows().map(({ aad }) => aad)).toEqual(['', '', '', '']);

@@ -131,6 +131,7 @@ test('a renamed data key is not rewrapped again, although its row still fits', a
   fixture.write('a', randomBytes(32));
   fixture.write('deks.csv', `path,key,algorithm,iv\na,${OLD_KEY},aes-cbc-nopad,${OWN_IV}\n`);
   fixture.describe(`deks: deks.csv\n${STATED}`);
+  fixture.acceptResults();
   expect(await migrate(fixture)).toMatch(/^exit 0: /);
   renameSync(join(fixture.dir, 'a'), join(fixture.dir, 'z'));
   for (const list of ['deks.csv', 'deks.csv.new']) editFile(fixture, list, /^a,/m, 'z,');

@@ -113,11 +113,11 @@ test('a digest shows that two lines are one DEK', async () => {
   ).toEqual(dataKey);
 });
 
-test('the first plan warns of an IV that all rows share', async () => {
+test('the first plan asks about an IV that rows share', async () => {
   const fixture = await withListedFiles();
-  expect(await screenOf(fixture, 'migrate', '--dry-run')).not.toContain('share one IV');
+  expect(await screenOf(fixture, 'migrate', '--dry-run')).not.toContain('an IV');
   list(fixture, 'data', [{ path: 'data/a.bin' }, { path: 'data/b.bin' }]);
-  expect(await screenOf(fixture, 'migrate', '--dry-run')).toContain('share one IV');
+  expect(await screenOf(fixture, 'migrate', '--dry-run')).toContain('an IV');
 });
 
 /** Writes a DEK whose old text matches, and whose new text will show its alphabet. */

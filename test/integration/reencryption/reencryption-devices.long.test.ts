@@ -106,9 +106,4 @@ it('re-encryption distinguishes readable content from the possible result of a w
   expect(warnings).toContainEqual(
     expect.stringMatching(/^the results need 8,796,093,022,208 bytes on the disk of .* less room$/),
   );
-  const plan = await fixture.json('plan', 'commit-data.yaml', '-i', 'manifest=files.csv');
-  expect(plan.items).toMatchObject([
-    { notes: [] },
-    { notes: [expect.stringContaining('may have been the wrong one')] },
-  ]);
 });

@@ -46,7 +46,7 @@ test('a successor whose certificate lies in the folder', async () => {
   fixture.describe(inputs());
   await fixture.migrate(4);
   await fixture.retire(4, 1);
-  expect(await plainStep(fixture)).toMatch(/^exit 0: .*has no certificate yet/);
+  expect(await plainStep(fixture)).toMatch(/^exit 3: .*has no certificate yet/);
   fixture.write('certificates/web.pem', authority.issue('web', successorOf(fixture, 'web')).toString());
   await fixture.migrate(0);
   await destroy(fixture);
@@ -58,7 +58,7 @@ test('a copy whose certificate lies in the folder', async () => {
   await fixture.migrate(0);
   rmSync(join(fixture.dir, 'certificates'), { recursive: true });
   await fixture.retire(4, 1);
-  expect(await plainStep(fixture)).toMatch(/^exit 0: .*lacks its certificate/);
+  expect(await plainStep(fixture)).toMatch(/^exit 3: .*lacks its certificate/);
   await fixture.migrate(0);
   await destroy(fixture);
 });

@@ -191,7 +191,7 @@ it('a log that records every command does not lead in a circle: the advice moves
   const all = Uint8Array.from([...commands].flatMap((code) => (unrecorded.includes(code) ? [] : [code, 1])));
   await operate([COMMAND_AUDIT, all], [FORCE_AUDIT, Uint8Array.of(1)]);
 
-  const target = '{ adapter: pkcs11, driver: simulated, state: state/target }';
+  const target = '{ adapter: pkcs11, driver: simulated, state: state/target, accepts-real-keys: true }';
   fixture.write('devices.yaml', `devices:\n  token: { adapter: yubihsm, ${settings} }\n  target: ${target}\n`);
   fixture.write(
     'migration.yaml',

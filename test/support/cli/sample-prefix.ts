@@ -6,7 +6,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 
 const SHIPPED = resolve(import.meta.dirname, '../../../playbooks');
-const REQUIRED_PREFIX = /^ {2}prefix: \{ type: string, description/m;
+const REQUIRED_PREFIX = /^ {2}prefix:(?: \{ |\n {4})type: string(?:, |\n {4})description/m;
 const SELECTION = /^(prefix=|--keys)/;
 
 function requiresPrefix(playbook: string, cwd: string): boolean {
@@ -20,6 +20,10 @@ function lacksSelection(args: readonly string[], cwd: string): boolean {
   if (!['plan', 'run', 'runbook', 'rehearse'].includes(command) || playbook === undefined) return false;
   return !args.some((word) => SELECTION.test(word)) && requiresPrefix(playbook, cwd);
 }
+
+/** Returns the text of a shipped playbook as an operator's copy with a prefix of its own. */
+export const withDefaultPrefix = (text: string, prefix: string): string =>
+  text.replace(REQUIRED_PREFIX, `  prefix: { type: string, default: "${prefix}", description`);
 
 export const withSamplePrefix = (args: readonly string[], cwd: string): readonly string[] =>
   lacksSelection(args, cwd) ? [...args, '-i', 'prefix=payments-'] : args;

@@ -5,7 +5,7 @@ async function carryOut(fixture: PlaybookFixture, device: string, steps: readonl
   const adapter = device === 'account' ? 'kms' : 'pkcs11';
   const head = `keyferry: 1\nplaybook: change\ntitle: Change keys\ndevices: { ${device}: ${adapter} }\nprepare:\n`;
   fixture.write('change.yaml', head + steps.map((step) => `  - { ${step} }\n`).join(''));
-  await fixture.json('run', 'change.yaml', '--yes', '--home', 'elsewhere');
+  await fixture.json('run', 'change.yaml', '--yes', '--home', 'elsewhere', '--override', 'somebody changes keys');
 }
 
 /** Generates exportable AES keys. The id of a key is its label. */

@@ -16,7 +16,7 @@ const LOSE = `keyferry: 1\nplaybook: lose\ntitle: Lose keys\ndevices: { target: 
 /** For a fixture of `filesToReencrypt`. `files` gets the values of the keys that are on the device afterwards. */
 export async function loseKeys(fixture: PlaybookFixture, files: EncryptedFiles): Promise<void> {
   fixture.write('lose.yaml', LOSE);
-  await fixture.json('run', 'lose.yaml', '--yes', '--home', 'elsewhere');
+  await fixture.json('run', 'lose.yaml', '--yes', '--home', 'elsewhere', '--override', 'somebody deletes a key');
   const { summary } = await fixture.json('run', 'replace-keys.yaml', '--yes', '--home', 'elsewhere');
   expect(summary).toMatchObject({ replaced: 2 });
   for (const [label, values] of filesUnder(fixture).keys) files.keys.set(label, values);

@@ -33,7 +33,8 @@ export async function withAcceptedResults(
   if (!isAsking || !existsSync(join(dir, MARK))) return first;
   const named = args.includes('--migration') ? args[args.indexOf('--migration') + 1] : undefined;
   addLosses(resolve(dir, named ?? 'migration.yaml'), words);
-  const second = await run(...args);
+  // The consent outdates a saved plan, whose work is done anyway.
+  const second = await run(...args.filter((word) => !word.endsWith('.plan')));
   const stderr = first.stderr + second.stderr;
   if (!args.includes('--json')) return { ...second, stdout: first.stdout + second.stdout, stderr };
   const { stages, runs } = first.json;

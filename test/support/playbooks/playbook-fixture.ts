@@ -211,19 +211,21 @@ export async function makeToken(fixture: PlaybookFixture, ...steps: readonly str
   await fixture.json('run', 'make-keys.yaml', '--yes');
 }
 
-/** Makes two exportable keys and a non-exportable one, and backs them up unless `isRun` is false. */
+/** Makes two exportable keys. Unless `isRun` is false, it adds a non-exportable one, and backs them up. */
 export async function backUp(fixture: PlaybookFixture, { isRun = true } = {}): Promise<void> {
   await makeToken(
     fixture,
     '{ do: token.generate-key, with: { type: aes, bits: 256, label: payments-aes, extractable: true } }',
     '{ do: token.generate-ec-key-pair, with: { label: payments-ec, curve: P-256, extractable: true } }',
-    '{ do: token.generate-ec-key-pair, with: { label: payments-stays, curve: P-256 } }',
   );
   mkdirSync(join(fixture.dir, 'backup'), { mode: 0o700 });
   if (!isRun) return;
+  await makeToken(fixture, '{ do: token.generate-ec-key-pair, with: { label: payments-stays, curve: P-256 } }');
   const before = await fixture.keys('token');
-  const { summary } = await fixture.run('yubihsm-backup.yaml', '-i', 'folder=backup', '-i', 'wrap_key=env:WRAP_KEY');
-  expect(summary).toMatchObject({ total: 4, migrated: 3, skipped: 1 });
+  const inputs = ['-i', 'folder=backup', '-i', 'wrap_key=env:WRAP_KEY'];
+  const { code, stdout } = await fixture.keyferry('run', 'yubihsm-backup.yaml', '--yes', '--json', ...inputs);
+  const summary = { total: 4, migrated: 3, skipped: 1, failed: 0 };
+  expect([code, JSON.parse(stdout)]).toMatchObject([1, { state: 'done', complete: false, summary, leftovers: [] }]);
   expect(await fixture.keys('token')).toEqual(before);
 }
 

@@ -106,7 +106,16 @@ export const RUNS_ON_VAULT: Readonly<Record<string, PlaybookRun>> = {
   },
 };
 
-export const DELETING_WRAPPING_PAIR = ['--device', 'holder=target', '-i', 'label=transit', '-i', 'id=c0ffee'];
+export const DELETING_WRAPPING_PAIR = [
+  '--device',
+  'holder=target',
+  '-i',
+  'label=transit',
+  '-i',
+  'id=c0ffee',
+  '-i',
+  'without_successor=true',
+];
 
 export async function withWrappingPair(fixture: PlaybookFixture): Promise<void> {
   fixture.devices = 'devices.pkcs11.yaml';

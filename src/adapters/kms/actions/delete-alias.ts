@@ -15,6 +15,7 @@ export const deleteAlias = kmsAction({
     summary: 'Delete an alias',
     predict: ({ alias }) => [destroys('alias', alias)],
     effect: 'destroy',
+    keepsKeys: true,
     input: object({
       alias: required(aliasShape),
       key: optionalKey('Delete the alias only if it points to this key'),

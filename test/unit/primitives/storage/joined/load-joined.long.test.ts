@@ -17,7 +17,7 @@ test('each joined module has the exports of its single file', async () => {
   const index: Record<string, { modules: string[] }> = JSON.parse(
     readFileSync(new URL('joined/index.json', DIST), 'utf8'),
   );
-  const names = Object.values(index).flatMap(({ modules }) => modules.filter((name) => name.endsWith('.js')));
+  const names = Object.values(index).flatMap(({ modules }) => modules.filter((name) => /^[^@].*\.js$/.test(name)));
   expect(names.length).toBeGreaterThan(1_000);
   for (const name of names.filter((each) => !PROGRAM.test(each))) {
     const url = new URL(name, DIST);
