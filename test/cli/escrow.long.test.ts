@@ -139,7 +139,7 @@ test('an AES key from Vault gets no second escrow copy after its new label was c
   const devices = simulated('source', 'vault') + simulated('target', 'pkcs11') + simulated('spare', 'pkcs11');
   const fixture = new MigrationFixture(devices);
   await fixture.fill('key-', 1);
-  fixture.describe(`${ESCROW}\nkeys: keys.csv`);
+  fixture.describe(`${ESCROW.replace('inputs: {', 'inputs: { allow_lost: hmac,')}\nkeys: keys.csv`);
   fixture.write('keys.csv', 'label,new-label\nkey-00001,wrong\n');
   expect(work(await fixture.migrate(0))).toEqual({ escrow: 1, move: 1 });
   fixture.write('keys.csv', 'label,new-label\nkey-00001,right\n');

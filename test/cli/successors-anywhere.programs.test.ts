@@ -71,7 +71,7 @@ test('all versions of a transit key share one successor', async () => {
   await fixture.fill('ec-', 1, { type: 'ec-p256', ...HELD });
   for (const label of ['aes-00001', 'ec-00001'])
     await STORES.vault.change?.(join(fixture.dir, 'simulated/source'), label);
-  fixture.describe(`inputs: { ${STATED} }\n${trusting('ec-00001')}`);
+  fixture.describe(`inputs: { ${STATED}, allow_lost: hmac }\n${trusting('ec-00001')}`);
   const result = await fixture.migrate(0, '--cut-over');
   expect([work(result), result.withoutStage]).toEqual([{ replace: 1, 'replace-pairs': 1 }, undefined]);
   expect(result.check).toMatchObject({ canGo: true, counts: { replaced: 4 } });

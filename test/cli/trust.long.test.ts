@@ -239,7 +239,7 @@ test('a cell that says no, or not yet, clears no key', async () => {
 test('a Vault signer that is rotated after its statement needs a cut-over', async () => {
   const fixture = new SimulatedDeks('vault', 'pkcs11');
   fixture.vault('source', 'keys/ksk', { type: 'ecdsa-p256' });
-  fixture.describe(`${INPUTS}\ntrust: [{ keys: [ksk], statement: "${SAID}" }]`);
+  fixture.describe(`${INPUTS.replace(' }', ', allow_lost: hmac }')}\ntrust: [{ keys: [ksk], statement: "${SAID}" }]`);
   await fixture.migrate(0);
   for (const _ of [1, 2]) {
     fixture.vault('source', 'keys/ksk/rotate');

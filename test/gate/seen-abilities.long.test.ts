@@ -52,6 +52,7 @@ test.each([
 test('a second Vault opens a sample in each padding', async () => {
   const fixture = new MigrationFixture(simulated('source', 'vault') + simulated('target', 'vault'));
   await fixture.fill('archive-', 1, { type: 'rsa-2048' });
+  fixture.describe('inputs: { allow_lost: hmac }');
   await fixture.migrate(0);
   expect(await screenOf(fixture, 'check', '--explain', 'archive-00001')).toContain('opens a sample in each padding');
 });

@@ -144,7 +144,8 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 }
 
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
-const ALLOWED_LOSSES = /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
+const ALLOWED_LOSSES =
+  /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable|hmac),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
 const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the device/;
 const FORGOTTEN_ENCRYPTION = /no longer lets .*\) encrypt\b/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;

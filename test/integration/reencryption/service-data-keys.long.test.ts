@@ -69,7 +69,7 @@ soakTest('the program aws opens a file as it is', async () => {
 test('the data keys of all versions of a transit key need every version until they are in place', async () => {
   const fixture = new SimulatedDeks('vault', 'vault');
   fixture.fillVault(3);
-  fixture.describe(`deks: deks.csv\n${STATEMENT}`);
+  fixture.describe(`deks: deks.csv\n${STATEMENT.replace(' }', ', allow_lost: hmac }')}`);
   await fixture.migrate(4);
   const needs = async (): Promise<number> =>
     JSON.stringify(await fixture.json(5, 'check')).match(/v1\.key still needs it/g)?.length ?? 0;

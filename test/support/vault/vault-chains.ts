@@ -28,8 +28,8 @@ export async function playChains({ fixture, files, mount, isSimulated, chainOf }
   };
   const run = (...args: string[]) => fixture.keyferry('run', '--yes', '--allow-plaintext', ...args);
   const findings = async (): Promise<string[]> => {
-    // A key from a file may also derive, which no transit key does.
-    const options = ['--json', '--items', '-i', 'allow_lost=derive'];
+    // A key from a file may also derive, which no transit key does. A transit key has a separate HMAC key.
+    const options = ['--json', '--items', '-i', 'allow_lost=derive,hmac'];
     const { items } = JSON.parse((await fixture.keyferry('check', 'source', 'target', ...options)).stdout);
     return (items as { label: string; finding: string }[]).flatMap(({ label, finding }) =>
       label.startsWith('chained') ? finding : [],
