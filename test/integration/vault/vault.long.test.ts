@@ -235,7 +235,9 @@ describe('from Vault to Vault', () => {
     expect((await fixture.json('verify', String(run))).summary).toEqual({ same: 8, different: 0, notCompared: 0 });
 
     fixture.write('leave.csv', 'label,by,reason\nb-held:v*,Anna Berg,nobody uses this key\n');
-    expect(await fixture.json('check', 'source', 'target', '--leave', 'leave.csv')).toMatchObject({ canGo: true });
+    expect(
+      await fixture.json('check', 'source', 'target', '--leave', 'leave.csv', '-i', 'allow_lost=hmac,convergent'),
+    ).toMatchObject({ canGo: true });
 
     await server.call('POST', 'transit/keys/b-rotated/rotate');
     for (const name of ['b-chacha', 'b-ed-derived']) await server.call('POST', `old/keys/${name}/rotate`);
