@@ -111,7 +111,7 @@ function rightsFor(args: ArrivingArguments): ArrivingRights | null {
   const usage = payload?.usage ?? args.like.record?.attributes;
   if (usage === undefined && Object.keys(requestedUsage).length === 0) return null;
   const [{ type }, wanted] = [args.like.locator, { ...usage, ...requestedUsage, extractable }];
-  const { capabilities, lacking } = capabilitiesFor(type, wanted);
+  const { capabilities, lacking } = capabilitiesFor(type, wanted, args.like.record);
   return {
     capabilities: native ? inheritedCapabilities(type, native.capabilities, usage ?? {}, wanted) : capabilities,
     missingUses: lacking,

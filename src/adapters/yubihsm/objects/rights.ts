@@ -2,7 +2,13 @@
  * The rights of objects on the device, as capabilities and domains, and as the usage attributes that all kinds of
  * devices have.
  */
-import { type KeyAttributes, type KeyType, kebabName, USAGE_ATTRIBUTES } from '../../../primitives/keys/key-record.ts';
+import {
+  type KeyAttributes,
+  type KeyRecord,
+  type KeyType,
+  kebabName,
+  USAGE_ATTRIBUTES,
+} from '../../../primitives/keys/key-record.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
 import { capabilitiesOfUse, maskOfUse } from './properties.ts';
@@ -49,7 +55,12 @@ export interface Translation {
   readonly lacking: readonly string[];
 }
 
-export function capabilitiesFor(type: KeyType, attributes: KeyAttributes): Translation {
+/** `old` is the key that the new one copies or replaces. */
+export function capabilitiesFor(
+  type: KeyType,
+  attributes: KeyAttributes,
+  old?: Pick<KeyRecord, 'restrictions'>,
+): Translation {
   const names: CapabilityName[] = attributes.extractable === true ? ['exportable-under-wrap'] : [];
   const lacking: string[] = [];
   for (const usage of USAGE_ATTRIBUTES) {
@@ -59,7 +70,8 @@ export function capabilitiesFor(type: KeyType, attributes: KeyAttributes): Trans
     else names.push(...usageCapabilities);
   }
   if (attributes.wrapWithTrusted === true) lacking.push(kebabName('wrapWithTrusted'));
-  return { capabilities: capabilityMask(names), lacking };
+  const refused = old?.restrictions?.['oaep-only'] === undefined ? 0n : capabilityMask(['decrypt-pkcs']);
+  return { capabilities: capabilityMask(names) & ~refused, lacking };
 }
 
 /**

@@ -73,7 +73,7 @@ function kindFor(
 }
 
 function capabilitiesOf({ type, attributes }: Described, args: Replaced, old: ObjectRights | undefined): bigint {
-  if (old === undefined) return capabilitiesFor(type, attributes).capabilities;
+  if (old === undefined) return capabilitiesFor(type, attributes, args.like.record).capabilities;
   const wanted = { ...keyAttributes(args.attributes), extractable: attributes.extractable === true };
   return inheritedCapabilities(type, old.capabilities, args.like.record?.attributes ?? {}, wanted);
 }
