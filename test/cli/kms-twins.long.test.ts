@@ -175,3 +175,12 @@ test('both devices can go in the end', async () => {
     }
   expect(await keyIds(kms)).toHaveLength(2);
 });
+
+test('no tag has the fingerprint of a secret that may be a password', async () => {
+  const kms = await servedTarget();
+  const fixture = await new Twins(kms).create({ disk: 'aes-256', mac: 'hmac-256' });
+  await fixture.migrate(4);
+  const hasOrigin = async (name: string): Promise<boolean> =>
+    JSON.stringify(await kms.ask('ListResourceTags', { KeyId: (await kms.describe(name)).KeyId })).includes(':origin');
+  expect([await hasOrigin('disk-0001'), await hasOrigin('mac-0001')]).toEqual([true, false]);
+});

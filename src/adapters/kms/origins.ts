@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { KeyOrigin, ShowsOrigins } from '../../device/abilities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
-import type { KeyRef } from '../../primitives/keys/key-record.ts';
+import { isGuessable, type KeyRef } from '../../primitives/keys/key-record.ts';
 import type { KmsConnection } from './connection.ts';
 import type { CatalogEntry } from './key-catalog.ts';
 import { labelOf } from './key-model.ts';
@@ -15,10 +15,10 @@ import { GIVEN_UP_TAG, ORIGIN_TAG, type Tags } from './key-tags.ts';
 const deviceDigest = (serial: string): string =>
   createHash('sha256').update(`keyferry-device-v1|${serial}`).digest('hex').slice(0, 16);
 
-/** Returns no tag if the old key has no fingerprint. `salt` is that of the plan. */
+/** Returns no tag for a key without a fingerprint, or for one that may be a password. `salt` is that of the plan. */
 export function originTag(like: KeyRef | undefined, salt: Uint8Array | undefined): Tags {
   const ownSalt = like?.salt ?? (salt && Buffer.from(salt).toString('hex'));
-  if (!like?.locator.fingerprint || !ownSalt) return {};
+  if (!like?.locator.fingerprint || !ownSalt || isGuessable(like.locator)) return {};
   const { serial, fingerprint } = like.locator;
   const parts = [deviceDigest(serial), ownSalt, fingerprint.method, fingerprint.value, like.record?.kcv ?? ''];
   return { [ORIGIN_TAG]: parts.join(':') };
