@@ -1,11 +1,5 @@
 /** On some devices, an HMAC key computes one hash for ever. That must be the hash which the applications use. */
-import {
-  HASH_SETTINGS,
-  type HashChoice,
-  hashInWords,
-  isHmacKey,
-  namedHash,
-} from '../../primitives/keys/hmac-hash.ts';
+import { HASH_SETTINGS, type HashChoice, hashInWords, isHmacKey, namedHash } from '../../primitives/keys/hmac-hash.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';

@@ -239,7 +239,7 @@ export interface PlanHead extends StoredWarnings {
   readonly estimateSeconds: number;
   /** The salt of all fingerprints in this plan, in hex. */
   readonly salt: string;
-  /** Set if people could guess the secret of an item. The digest and the plan file then have this in place of `salt`. */
+  /** Set if people could guess the secret of an item. The digest and the plan file then have this, and no `salt`. */
   readonly saltDigest?: string | undefined;
   readonly fingerprinted: boolean;
   readonly itemsHash: string;

@@ -83,7 +83,9 @@ describe('a role with a contract', () => {
     expect((await planOf(fixture, 'to-hsm')).items).toMatchObject([
       { action: 'block', reason: expect.stringContaining('has 1 certificate, but keyferry stores none on target') },
     ]);
-    expect((await fixture.run('to-hsm', ...QUICK, '-i', 'without_certificates=true', '-i', 'domains=1')).summary).toMatchObject({
+    expect(
+      (await fixture.run('to-hsm', ...QUICK, '-i', 'without_certificates=true', '-i', 'domains=1')).summary,
+    ).toMatchObject({
       migrated: 1,
     });
   });

@@ -53,7 +53,10 @@ export class MigrationFixture {
 
   /** Writes migration.yaml with these further lines. */
   describe(lines: string): void {
-    this.write('migration.yaml', `keyferry: 1\nmigration: leave\nfrom: source\nto: target\n${this.#withDomains(lines)}\n`);
+    this.write(
+      'migration.yaml',
+      `keyferry: 1\nmigration: leave\nfrom: source\nto: target\n${this.#withDomains(lines)}\n`,
+    );
   }
 
   /** The login of a simulated YubiHSM has all domains, so the plan asks which of them a key from elsewhere gets. */
