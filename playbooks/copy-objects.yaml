@@ -16,6 +16,7 @@ devices:
 inputs:
   prefix: { type: string, default: "", description: copies the objects whose label begins with this text }
   data: { type: boolean, default: true, description: "false leaves out data objects, whose values pass through this computer in plaintext" }
+  allow_lost: { type: string, default: "", description: "with the word name, a data object may lose its CKA_OBJECT_ID" }
 
 keys:
   from: source
@@ -37,7 +38,7 @@ each:
     exposes: plaintext
   - when: key.class == "data"
     do: target.import-object
-    with: { content: "${{ steps.secret.content }}", like: "${{ key }}" }
+    with: { content: "${{ steps.secret.content }}", like: "${{ key }}", allow-lost: "${{ inputs.allow_lost }}" }
 
 policy:
   concurrency: 16

@@ -16,7 +16,7 @@ inputs:
   name: { type: string, minimum: 1, description: "the label of the private key that opens the backup" }
   prefix: { type: string, default: "", description: restores the objects whose label begins with this text }
   data: { type: boolean, default: true, description: "false leaves out data objects, whose values pass through this computer in plaintext" }
-  allow_lost: { type: string, default: "", description: "the word signature accepts unsigned files" }
+  allow_lost: { type: string, default: "", description: "signature accepts unsigned files, and name the loss of CKA_OBJECT_ID" }
 
 keys:
   from: parcel
@@ -51,7 +51,7 @@ each:
     exposes: plaintext
   - when: key.class == "data"
     do: target.import-object
-    with: { content: "${{ steps.secret.content }}", like: "${{ key }}" }
+    with: { content: "${{ steps.secret.content }}", like: "${{ key }}", allow-lost: "${{ inputs.allow_lost }}" }
 
 policy:
   not-empty: true

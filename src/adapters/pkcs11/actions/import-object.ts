@@ -3,10 +3,12 @@
  * and reads it back. delete-object undoes this. An object that the device has already stays as it is.
  */
 
-import type { Outputs, Violation } from '../../../device/adapter.ts';
+import type { Finding, Outputs, Violation } from '../../../device/adapter.ts';
 import { saltOf } from '../../../device/kit/acting-device.ts';
 import { ABSENT, ambiguous, applied, blocks, done } from '../../../device/kit/action.ts';
 import { artifact, asObject, key } from '../../../device/kit/arguments.ts';
+import { allowedLosses, allowing, allowLost, blockLosses } from '../../../device/kit/lost-restrictions.ts';
+import { NAME_LOSS } from '../../../primitives/keys/allowed-losses.ts';
 import { ecFromSpki } from '../../../primitives/keys/curve.ts';
 import type { KeyRef, Locator } from '../../../primitives/keys/key-record.ts';
 import {
@@ -25,6 +27,7 @@ import { lookRepeatedly } from '../objects/locate.ts';
 import { hasContent, namesakesOf, noteCreated, readObject } from '../objects/object-store.ts';
 import { publicTemplate } from '../objects/public-template.ts';
 import { createObject, type Template } from '../objects/template.ts';
+import { traitAttribute } from '../objects/traits.ts';
 import { certificateRefusal, roomFindings } from '../probes/certificate-probe.ts';
 import { type ArrivingObject, fateOn, sampleOf, templateWith } from '../probes/trait-probe.ts';
 import { pkcs11Action, type Token } from '../token.ts';
@@ -76,6 +79,20 @@ async function refusalOf(token: Token, { locator, record }: ObjectRef): Promise<
     : null;
 }
 
+/** Applications can search for a data object by CKA_OBJECT_ID. Returns it, unless its loss is accepted. */
+const neededObjectId = ({ record }: ObjectRef, allowed: string | undefined): string | undefined =>
+  allowedLosses(allowed).has(NAME_LOSS) ? undefined : record?.traits?.['object-id'];
+
+const withoutObjectId = ({ name }: Token, allowed: string | undefined): string =>
+  `${name} does not store CKA_OBJECT_ID; if no application searches by it, set ${allowing([NAME_LOSS], allowed)}`;
+
+/** Throws CryptokiError. */
+async function objectIdFindings(token: Token, like: ObjectRef, allowed: string | undefined): Promise<Finding[]> {
+  const id = neededObjectId(like, allowed);
+  const fate = id && (await fateOn(token, dataSample(token, like.locator), traitAttribute('object-id', id)));
+  return fate === 'lost' ? [blockLosses(withoutObjectId(token, allowed), [NAME_LOSS])] : [];
+}
+
 function locatorOn(token: Token, { locator }: ObjectRef, { bytes }: ObjectContent, salt: Uint8Array | undefined) {
   const { class: objectClass, type, id, label } = locator;
   const fingerprint = contentFingerprint(salt ?? new Uint8Array(0), bytes);
@@ -97,6 +114,7 @@ export const importObject = pkcs11Action({
     input: object({
       content: artifact(isObjectContent, 'The content of the object'),
       like: key('The new object gets the name and the attributes of this one'),
+      'allow-lost': allowLost,
     }),
     outputs: {
       key: { type: 'key', lifetime: 'permanent', description: 'The new object' },
@@ -114,7 +132,8 @@ export const importObject = pkcs11Action({
       if (matches.includes(true)) return [{ level: 'duplicate', reason: `already on ${token.name}`, outputs }];
       const hasOther = locator.class === 'data' && matches.includes(false);
       const refusal = hasOther ? otherContent(token) : await refusalOf(token, like);
-      if (refusal !== null || locator.class !== 'certificate') return blocks(refusal);
+      if (refusal !== null) return blocks(refusal);
+      if (locator.class !== 'certificate') return await objectIdFindings(token, like, args['allow-lost']);
       return await roomFindings(token, [`${locator.id}/${locator.label}/${locator.uniqueId}`], false);
     });
   },
@@ -156,6 +175,9 @@ export const importObject = pkcs11Action({
         violations.push({ code: 'verification-failed', message: `${token.name} did not store the ${what} as it is.` });
       if (locator.class === 'data' && isExposed)
         violations.push({ code: 'attribute-mismatch', message: `${token.name} shows the ${what} without a login.` });
+      const objectId = neededObjectId(like, args['allow-lost']);
+      if (objectId !== undefined && created?.traits['object-id'] !== objectId)
+        violations.push({ code: 'attribute-mismatch', message: `${withoutObjectId(token, args['allow-lost'])}.` });
       // The undo must find the object that the device has stored.
       const { id, label } = created ?? locator;
       const stored = isSame ? locator : { ...locator, id, label, fingerprint: null, uniqueId: undefined };

@@ -70,7 +70,7 @@ export const OBJECT_ATTRIBUTES: Readonly<Record<ObjectAttribute, PropertyRow>> =
   label: NAME,
   id: NAME,
   application: NAME,
-  'object-id': NAME,
+  'object-id': { arrives: 'The plan blocks a data object that would lack it, unless allow_lost has name' },
   value: MATERIAL,
   'public-key-info': MATERIAL,
   private: { arrives: 'The plan blocks a data object that the new token would show without a login' },
