@@ -1,5 +1,6 @@
 /** Finds problems that concern the whole plan instead of single keys: steps, devices, approvers and the canary. */
 
+import { setsAttribute } from '../device/action-spec.ts';
 import type { BoundDevice, Finding } from '../device/adapter.ts';
 import { COMPARISON } from '../device/built-in/built-ins.ts';
 import { isConstantSerial, isOneDevice } from '../device/serial-numbers.ts';
@@ -10,6 +11,7 @@ import { EXPOSED, TO_PEOPLE } from '../records/plans/work.ts';
 import { gateFindings } from './retirement/gate-findings.ts';
 import { confirmationAdvice, uncomparedArrival } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
+import { lossOf } from './steps/gated-steps.ts';
 import { mayRun, previewArguments } from './steps/preview-arguments.ts';
 import { arrivalDevices, deletesOnlyTemporaryObjects, isRouteFixed, routeProblems } from './steps/routes.ts';
 import { leakIn } from './steps/simulator-leaks.ts';
@@ -81,6 +83,14 @@ export async function previewAhead(context: PreviewContext): Promise<void> {
   await Promise.allSettled(steps.map(preview));
 }
 
+/** True for the canary, and if an earlier step may rename or delete the key that has the label now. */
+function mayFindLabelFree(step: Step, playbook: Playbook): boolean {
+  const steps = [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
+  const frees = (earlier: Step): boolean =>
+    earlier.target === step.target && (setsAttribute(earlier.spec) || lossOf(earlier, playbook) === 'key');
+  return step === playbook.canary || steps.slice(0, steps.indexOf(step)).some(frees);
+}
+
 async function previewOnce(step: Step, context: PreviewContext): Promise<readonly Finding[]> {
   try {
     if (!mayRun(step, context.planScope)) {
@@ -89,8 +99,9 @@ async function previewOnce(step: Step, context: PreviewContext): Promise<readonl
     const args = previewArguments(step, context.planScope);
     const [findings = []] = await previewCalls(step, [args], [], context);
     const once = { record: null, there: null, scope: context.planScope };
-    const isTemporary = step === context.playbook.canary;
-    const names = isTemporary ? [] : await takenNameFindings(step, once, { args, findings }, context);
+    const names = mayFindLabelFree(step, context.playbook)
+      ? []
+      : await takenNameFindings(step, once, { args, findings }, context);
     return [...(await gateFindings(step, args, null, context)), ...findings, ...names];
   } catch (error) {
     if (error instanceof KeyferryError && error.code === 'argument-invalid') {

@@ -125,7 +125,7 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     'a6291307741216b28a2eb9ad7c66ce89',
     '9fe98cbb7662a1f0ad0d2272f7737f7a',
     'bac718633d6905aa575ad20311c554a1',
-    'e380ead0b601874bd59336f32c9b9463',
+    'e82e64b1f06fa63560476f1ce982a796',
   ],
   'cloudhsm-to-kms': [
     'd8165927226f8720f61d9bb8e1f23eb4',
@@ -135,20 +135,24 @@ export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
     '6b21df3575d554c58ce2e8a82c52098e',
     'bd143eda12c00ab01179c8f8a9ba99b2',
     '751ddba952389dadb394232fb000f57c',
-    '83283142bbcb2321cb0c6abd5217970d',
+    '22d307ec78745c8dfa282b7ff131e9fe',
   ],
   'hsm-to-hsm': [
     '201f5d79ae3f1c49194e44e1fe71dc93',
     'ba8b49d30c123e7416d5029f042f1097',
     '9817535f315f0b7e435512d14a2deddd',
   ],
-  'to-hsm': ['21d53c37f60d2c963292f6f1792b3feb', '56a8ea78df24b84c3a2f5cddffba24fe'],
+  'to-hsm': [
+    '21d53c37f60d2c963292f6f1792b3feb',
+    '56a8ea78df24b84c3a2f5cddffba24fe',
+    'd91f10b08ffc537bf81ed72ff918dbe9',
+  ],
   'yubihsm-to-kms': [
     '3634c402de7f7c7f19453258a3314644',
     'd78b408d5414de72a906be510148093b',
     '447dd42c66bcfd5ab9fc433d06d533c1',
     '827b849c28b55d05b1b495464fc92cff',
     '9b67be48d54c9bd06f1eb3ee3229bd16',
-    '49228ec90ab8d54eddac3786619f4752',
+    '2683a0bf2cce8169928ec5ffc4a4e245',
   ],
 };

@@ -66,6 +66,7 @@ test.each(['01', 'a7'])('a playbook may first rename the key with its label and 
     'own.yaml',
     stdout
       .replace('key-target', 'pkcs11')
+      .replace(/^ {6}domains: .*\n/m, '')
       .replace(/^canary:\n.*\n.*\n/m, '')
       .replace('\neach:\n', `\neach:\n${steps.map((step) => `  - ${step}\n`).join('')}`),
   );
@@ -187,4 +188,25 @@ test('a step that runs once gives no taken label to a key that stays', async () 
   fixture.write('once.yaml', `${head}\nprepare: [${step('other')}]\n`);
   await fixture.json(0, 'run', 'once.yaml', '--yes');
   expect(await fixture.labels('target')).toEqual(['master', 'other']);
+});
+
+test('steps that run once may rename a key, and then give its label to a new one', async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, 'source', 'master/01');
+  const steps = [
+    '{ id: old, do: source.find-key, with: { name: master } }',
+    '{ do: source.set-attribute, with: { key: "${{ steps.old.key }}", name: label, value: former } }',
+    `{ do: source.${GENERATION} }`,
+  ];
+  fixture.write('once.yaml', `keyferry: 1\nplaybook: once\ndevices: { source: pkcs11 }\nprepare: [${steps}]\n`);
+  await fixture.json(0, 'run', 'once.yaml', '--yes');
+  expect(await fixture.labels('source')).toEqual(['former', 'master']);
+});
+
+test('a playbook may delete a key, and then give its label to a new one', async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, 'source', 'master/01');
+  writeOwn(fixture, [`delete-key, with: { ${KEY} }`, GENERATION]);
+  await fixture.json(0, 'run', 'own.yaml', '--yes', '--override', 'nobody needs the key');
+  expect(await fixture.labels('source')).toEqual(['master']);
 });

@@ -16,10 +16,12 @@ const secret = (label: string, id: string, more = ''): string =>
   `generate-key, with: { type: aes, bits: 256, label: ${label}, id: "${id}"${more} }`;
 
 /** Acts as an application, of which the state directory knows nothing. */
+const SHARED_NAMES = 'inputs: { allow_lost: { type: string, default: name } }';
+
 async function generate(fixture: MigrationFixture, device: string, key: string): Promise<void> {
   fixture.write(
     'make.yaml',
-    `keyferry: 1\nplaybook: make\ndevices: { ${device}: pkcs11 }\nprepare: [{ do: ${device}.${key} }]\n`,
+    `keyferry: 1\nplaybook: make\ndevices: { ${device}: pkcs11 }\n${SHARED_NAMES}\nprepare: [{ do: ${device}.${key} }]\n`,
   );
   await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', `setup-${randomBytes(4).toString('hex')}`);
 }

@@ -17,7 +17,15 @@ function createSecret(fixture: MigrationFixture, label: string, keyType: number,
     module.C_CreateObject(session, [
       ulongAttribute(CKA.CLASS, CKO.SECRET_KEY),
       ulongAttribute(CKA.KEY_TYPE, keyType),
-      ...template({ TOKEN: true, LABEL: label, ID: label, EXTRACTABLE: true, VALUE: randomBytes(bytes), ...uses }),
+      ...template({
+        TOKEN: true,
+        LABEL: label,
+        ID: label,
+        SENSITIVE: true,
+        EXTRACTABLE: true,
+        VALUE: randomBytes(bytes),
+        ...uses,
+      }),
     ]),
   );
 }

@@ -31,9 +31,10 @@ async function generate(fixture: MigrationFixture, label: string, id: string, cu
   const prepare = [
     { do: 'source.generate-ec-key-pair', with: { purpose: 'signing', curve, label, id, extractable: false } },
   ];
+  const inputs = { allow_lost: { type: 'string', default: 'name' } };
   fixture.write(
     'generate.yaml',
-    JSON.stringify({ keyferry: 1, playbook: 'generate', devices: { source: 'pkcs11' }, prepare }),
+    JSON.stringify({ keyferry: 1, playbook: 'generate', devices: { source: 'pkcs11' }, inputs, prepare }),
   );
   await fixture.json(0, 'run', 'generate.yaml', '--home', 'application', '--yes');
 }

@@ -23,7 +23,10 @@ const limited = preparedOnce(async () => {
       session,
       { type: CKM.EC_KEY_PAIR_GEN },
       template({ TOKEN: false, EC_PARAMS: Buffer.from('06082a8648ce3d030107', 'hex') }),
-      [...template({ TOKEN: true, LABEL: 'signer', ID: 'signer', SIGN: true, EXTRACTABLE: true }), ...more],
+      [
+        ...template({ TOKEN: true, LABEL: 'signer', ID: 'signer', SIGN: true, SENSITIVE: true, EXTRACTABLE: true }),
+        ...more,
+      ],
     ),
   );
   return fixture;

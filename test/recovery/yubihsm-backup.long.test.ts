@@ -91,7 +91,7 @@ class BackupJob {
 
   #inputs(route: BackupRoute): Readonly<Record<string, string>> {
     const folder = join(this.#link, 'backup');
-    return route === 'backup' ? { folder } : { files: `${folder}/*.wrapped` };
+    return route === 'backup' ? { folder } : { files: `${folder}/*.wrapped`, allow_lost: '' };
   }
 
   #pointAt(fixture: YubiFixture): void {

@@ -12,8 +12,8 @@ import { changeIn } from '../../primitives/keys/attribute-change.ts';
 import { isKeyRef, type Locator, labelHex, labelText, renamed } from '../../primitives/keys/key-record.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
-import { factOf } from '../steps/gated-steps.ts';
-import { isDeletedAgain } from '../steps/routes.ts';
+import { factOf, stepsBefore } from '../steps/gated-steps.ts';
+import { deletesSource, isDeletedAgain } from '../steps/routes.ts';
 import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
 import { cannotCompare } from './unproven-keys.ts';
 
@@ -99,7 +99,8 @@ export async function takenNameFindings(
   const { record } = draft;
   const fact = factOf(step, playbook);
   const device = devices.get(step.target)?.settings.name;
-  const vacated = draft.changedKeys?.vacatedNames() ?? [];
+  const isDeleted = record !== null && stepsBefore(step, playbook, draft.scope).some(deletesSource);
+  const vacated = [...(draft.changedKeys?.vacatedNames() ?? []), ...(isDeleted ? [record.locator] : [])];
   const shared = findings.find(({ sharedName }) => sharedName !== undefined)?.sharedName;
   // Only that step can tell whether a key of this name has the material of a file without a fingerprint.
   const isSealed =

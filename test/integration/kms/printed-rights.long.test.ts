@@ -196,7 +196,9 @@ describe('the Vault policies', () => {
       fixture.add({ path: 'a.key', key: 'kek' }, () => '');
       const plaintext = fixture.dataKeys.get('a.key')?.toString('base64');
       fixture.write('a.key', (await server.call('POST', `${mount}/encrypt/kek`, { plaintext })).ciphertext);
-      fixture.describe(`escrow: spare\ndeks: deks.csv\n${inputs({ subject: 'CN={label}' })}\n${trusting('signer')}`);
+      fixture.describe(
+        `escrow: spare\ndeks: deks.csv\n${inputs({ subject: 'CN={label}', allow_lost: 'hmac' })}\n${trusting('signer')}`,
+      );
       expect(await migrateToTheEnd(fixture)).toMatchObject({
         escrow: 3,
         move: 3,

@@ -119,7 +119,16 @@ test.each(ROUTES)('from $source to $target', async ({ source, target }) => {
   const fixture = await aFixture(source, target);
   // An RSA key of Vault both signs and decrypts, and a KMS key has only one usage.
   const usage = source === 'vault' && target === 'kms' ? ['-i', 'usage=SIGN_VERIFY'] : [];
-  const planning = await fixture.keyferry('plan', playbookTo(target), ...usage, '--out', 'all.plan', '--json');
+  const domains = target === 'yubihsm' && source !== 'yubihsm' ? ['-i', 'domains=1'] : [];
+  const planning = await fixture.keyferry(
+    'plan',
+    playbookTo(target),
+    ...usage,
+    ...domains,
+    '--out',
+    'all.plan',
+    '--json',
+  );
   const plan: PlanDocument = JSON.parse(planning.stdout);
   expect([plan.blocks, plan.exposesPlaintext]).toEqual([[], source === 'keystore']);
   const moving = KINDS.filter((kind) => obstacleOf({ source, target, kind }) === undefined);
@@ -176,6 +185,7 @@ const REPLACEMENTS = REPLACED.flatMap((source, turn) =>
 test.each(REPLACEMENTS)('successors from $source to $target', async ({ source, target }) => {
   const fixture = await aFixture(source, target, false);
   const usage = source === 'vault' && target === 'kms' ? ['-iusage=SIGN_VERIFY'] : [];
+  if (target === 'yubihsm' && source !== 'yubihsm') usage.push('-idomains=1');
   expect(await replaceAll(fixture, 'new', ...usage)).toBe(KINDS.length);
   const { keys } = await opened(fixture, 'target');
   expect(keys.map(({ record }) => [record?.type, record?.exportable]).sort()).toEqual(
