@@ -1,4 +1,6 @@
 /** Keys that were made through Yubico's PKCS#11 module keep the names by which applications know them. */
+import { randomBytes } from 'node:crypto';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ALGORITHM } from '../../src/adapters/yubihsm/wire/algorithms.ts';
@@ -161,4 +163,36 @@ test('a certificate that has lost its long label keeps the old key, and migrate 
   });
   expect((await fixture.json(5, 'check')).counts).toMatchObject({ 'other-name': 1 });
   await fixture.migrate(0);
+});
+
+test.each([
+  ['asym*', 'opaque*'],
+  ['opaque*', 'asym*'],
+])('a restore of %s and then %s reports no success if the name no longer fits its key', async (first, second) => {
+  const devices = simulated('source', 'yubihsm') + simulated('target', 'yubihsm');
+  const fixture = new MigrationFixture(devices, { WRAP: randomBytes(32).toString('hex') });
+  await asAdministrator(fixture, async (client) => {
+    await client.create(...aSigner('earlier', 1));
+    await client.remove('asymmetric-key', 1);
+    for (const id of [1, 2]) {
+      await client.create(...aSigner(`tmp-${id}`, id));
+      await putName(client, 'asymmetric-key', id, 'id', `release-${id}`);
+    }
+  });
+  mkdirSync(join(fixture.dir, 'backup'));
+  const common = ['--yes', '-i', 'wrap_key=env:WRAP'];
+  await fixture.json(0, 'run', 'yubihsm-backup', '--device', 'token=source', '-i', 'folder=backup', ...common);
+  const restore = ['run', 'yubihsm-restore', '--device', 'spare=target', ...common, '-i'];
+  await fixture.json(0, ...restore, `files=backup/${first}`);
+  expect((await fixture.keyferry(...restore, `files=backup/${second}`)).code).toBe(1);
+  const screen = (await fixture.keyferry('status', 'latest', '--items')).stdout.replaceAll(/\s+/g, ' ');
+  expect(screen).toContain('"tmp-1" on target by CKA_ID 6964 and CKA_LABEL "release-1"');
+  expect(screen).toContain('-i allow_lost=name');
+  expect(screen).not.toContain('release-2');
+
+  await fixture.json(0, ...restore, `files=backup/${second}01.wrapped`, '-i', 'allow_lost=name');
+  await asAdministrator(targetOf(fixture), async (client) => {
+    expect(Buffer.from((await client.info('asymmetric-key', 1)).label).toString()).toContain('tmp-1');
+    expect(await opaqueContents(client)).toHaveLength(2);
+  });
 });

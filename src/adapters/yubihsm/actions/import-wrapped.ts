@@ -10,6 +10,7 @@ import { artifact, key, optionalKey } from '../../../device/kit/arguments.ts';
 import { allowedLosses, allowing, allowLost, blockLosses } from '../../../device/kit/lost-restrictions.ts';
 import { formsBeforeConversion } from '../../../primitives/encoding/text-form.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { NAME_LOSS } from '../../../primitives/keys/allowed-losses.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { object, optional } from '../../../primitives/schema/shape.ts';
@@ -18,6 +19,7 @@ import { objectFinder, type Target } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';
 import { type HsmObject, labelHexOf, objectInWords, placesOf } from '../objects/key-model.ts';
 import { inWords, locate, refOf } from '../objects/locate.ts';
+import { disconnectedName } from '../objects/meta-objects.ts';
 import { idConflict, sessionLacks } from '../objects/request-checks.ts';
 import { rightsFromText } from '../objects/rights.ts';
 import { mayUnwrap, routeOf, routeProblem } from '../objects/wrap-routes.ts';
@@ -44,19 +46,30 @@ async function objectNames(hsm: YubiHsm): Promise<readonly string[]> {
   return (await hsm.list()).map(({ type, id, sequence }) => `${type}/${idHex(id)}:${sequence}`).sort();
 }
 
-function result(hsm: YubiHsm, like: KeyRef | undefined, created: HsmObject): ActionResult {
-  const target = targetOf(like);
+async function lostName(
+  hsm: YubiHsm,
+  { 'allow-lost': allowed }: Restoring,
+  { info }: HsmObject,
+): Promise<string | null> {
+  const fact = allowedLosses(allowed).has(NAME_LOSS) ? null : await disconnectedName(hsm, info);
+  const remedy = `Restore this file with ${allowing([NAME_LOSS], allowed)}, and then set the name through Yubico's PKCS#11 module.`;
+  return fact && `${fact}. ${remedy}`;
+}
+
+async function result(hsm: YubiHsm, args: Restoring, created: HsmObject): Promise<ActionResult> {
+  const target = targetOf(args.like);
   const key = refOf(hsm, created, target?.like.locator.fingerprint ?? null);
   const isNamesake = target === null || (created.info.id === target.id && labelHexOf(created.info) === target.label);
-  if (isNamesake) return done({ key });
-  const message = `${hsm.name} created the ${objectInWords(created.info)}, not the ${inWords(target.like.locator)}.`;
-  return done({ key }, [{ code: 'attribute-mismatch', message }]);
+  const message = isNamesake
+    ? await lostName(hsm, args, created)
+    : `${hsm.name} created the ${objectInWords(created.info)}, not the ${inWords(target.like.locator)}.`;
+  return message === null ? done({ key }) : done({ key }, [{ code: 'attribute-mismatch', message }]);
 }
 
 /** Finds the object that was not on the device before the call. */
 async function reconcileNew(
   hsm: YubiHsm,
-  like: KeyRef | undefined,
+  args: Restoring,
   expectation: Extract<Expectation, { kind: 'named' }>,
 ): Promise<Reconciliation> {
   const before = new Set(expectation.name.slice(PREFIX.length).split(' '));
@@ -65,7 +78,7 @@ async function reconcileNew(
   if (name === undefined) return ABSENT;
   if (others.length > 0) return ambiguous(`${fresh.length} objects on ${hsm.name} are new: ${fresh.join(', ')}`);
   const [, type = '0', id = '0'] = /^(\d+)\/([0-9a-f]{4}):/.exec(name) ?? [];
-  return applied(result(hsm, like, await readBack(hsm, { type: Number(type), id: Number.parseInt(id, 16) })));
+  return applied(await result(hsm, args, await readBack(hsm, { type: Number(type), id: Number.parseInt(id, 16) })));
 }
 
 async function readBack(hsm: YubiHsm, { type, id }: ObjectRef): Promise<HsmObject> {
@@ -214,14 +227,14 @@ function importingAction(name: string, summary: string, mechanism: 'aes-ccm-yubi
           ? hsm.call(importCcm, request, what)
           : hsm.call(importRsa, { ...request, ...route.oaep }, what);
       });
-      return await hsm.checking(async () => result(hsm, args.like, await readBack(hsm, created)));
+      return await hsm.checking(async () => result(hsm, args, await readBack(hsm, created)));
     },
     async reconcile(hsm, { args, expectation }, source) {
-      if (expectation?.kind === 'named') return await reconcileNew(hsm, args.like, expectation);
+      if (expectation?.kind === 'named') return await reconcileNew(hsm, args, expectation);
       const target = targetOf(args.like);
       if (target === null) return ambiguous('the journal does not say which object was expected');
       const found = await objectFinder.search(hsm, { expectation }, target, source);
-      return found.state === 'created' ? applied(result(hsm, args.like, found.object)) : found;
+      return found.state === 'created' ? applied(await result(hsm, args, found.object)) : found;
     },
   });
 }

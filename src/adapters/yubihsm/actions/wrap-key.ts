@@ -129,7 +129,7 @@ function lostNameNotes({ info }: HsmObject): readonly Finding[] {
   if (target === undefined || target.sequence === 0) return [];
   const reason =
     `holds the PKCS#11 id or label of ${objectName(target)}, which counts only while that key has the sequence ${target.sequence}; ` +
-    'on a new device the key gets the sequence 0, so set CKA_ID and CKA_LABEL there again after the restore';
+    'on a new device the key gets the sequence 0, so restore with allow_lost=name, and set CKA_ID and CKA_LABEL again';
   return [note(reason)];
 }
 

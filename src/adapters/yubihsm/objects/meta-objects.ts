@@ -3,7 +3,13 @@ import { isDeepStrictEqual } from 'node:util';
 import type { ActionCall, Finding } from '../../../device/adapter.ts';
 import { note } from '../../../device/kit/action.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { type KeyRecord, type KeyRef, labelHex, type Pkcs11Name } from '../../../primitives/keys/key-record.ts';
+import {
+  type KeyRecord,
+  type KeyRef,
+  labelHex,
+  labelText,
+  type Pkcs11Name,
+} from '../../../primitives/keys/key-record.ts';
 import { type MetaTarget, metaTargetOf } from '../../../primitives/keys/meta-object.ts';
 import { getOpaque, putOpaque } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
@@ -60,6 +66,23 @@ function nameAmong(all: readonly MetaObject[], object: ObjectInfo): Pkcs11Name |
 export async function nameReader(hsm: YubiHsm): Promise<(object: ObjectInfo) => Pkcs11Name | undefined> {
   const all = await META_OBJECTS.all(hsm);
   return (object) => nameAmong(all, object);
+}
+
+/**
+ * The device gives a restored object a sequence of its own, so its meta object may no longer fit. Nothing shows whether
+ * such a meta object belongs to this object or to an earlier one with its id, so keyferry does not connect the two.
+ * Returns a clause about the lost name, or null. `restored` is whichever of the two came last.
+ */
+export async function disconnectedName(hsm: YubiHsm, restored: ObjectInfo): Promise<string | null> {
+  const all = await META_OBJECTS.all(hsm);
+  const isRestored = ({ type, id }: MetaTarget | ObjectInfo): boolean => type === restored.type && id === restored.id;
+  const meta = all.find(({ info, target }) => isRestored(info) || isRestored(target));
+  const object = meta === undefined ? null : await hsm.info(meta.target);
+  if (meta === undefined || object === null || nameAmong(all, object) !== undefined) return null;
+  const { id, label } = meta.name;
+  const parts = [id && `CKA_ID ${id}`, label && `CKA_LABEL ${JSON.stringify(labelText(label) ?? label)}`];
+  const name = parts.filter(Boolean).join(' and ') || 'its name';
+  return `applications would not find the ${objectInWords(object)} on ${hsm.name} by ${name}, because the ${objectInWords(meta.info)} does not fit its sequence or its domains`;
 }
 
 /** Returns the parts of a name that the new object keeps, or undefined if there are none. */
