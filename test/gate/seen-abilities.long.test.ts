@@ -52,6 +52,9 @@ test.each([
 test('a second Vault opens a sample in each padding', async () => {
   const fixture = new MigrationFixture(simulated('source', 'vault') + simulated('target', 'vault'));
   await fixture.fill('archive-', 1, { type: 'rsa-2048' });
+  const lack = 'lack hmac (the separate HMAC key that Vault uses for hmac/NAME).';
+  expect(await screenOf(fixture, 'migrate', '--yes')).toContain(`Copies ${lack}`);
+  expect((await fixture.json(5, 'check')).lostUses).toMatchObject({ text: expect.stringContaining(lack) });
   fixture.describe('inputs: { allow_lost: hmac }');
   await fixture.migrate(0);
   expect(await screenOf(fixture, 'check', '--explain', 'archive-00001')).toContain('opens a sample in each padding');

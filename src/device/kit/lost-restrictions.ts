@@ -131,19 +131,19 @@ export function lossesWithout(spec: ActionSpec, args: Arguments, device: Keeping
 }
 
 /** Announces that a new key will lack an ability. The plan then offers the word for `allow_lost`. */
-export const abilityDifference = (name: RestrictionName, reason: string): Difference =>
-  keyDifference(name, 'set', reason);
+export function abilityDifference(name: RestrictionName, old: Restrictions = {}): Difference {
+  const { isList, isLocal } = ruleOf(name);
+  // A copy lacks only some items of a local list.
+  const which = isList && !isLocal ? ` (${old[name]})` : '';
+  return keyDifference(name, 'set', `The old key is needed until allow_lost names ${name}${which}`);
+}
 
 const ARRIVALS: readonly unknown[] = ['copy', 'service-copy', 'package', 'successor'];
 
 /** Announces the abilities that a new key will lack. Empty if the call brings no key to the device. */
 export function lostAbilities(spec: ActionSpec, args: Arguments, device: KeepingDevice): readonly Difference[] {
   const lost = ARRIVALS.includes(spec.establishes) ? unkept(spec, args, device) : {};
-  return namesOf(lost).flatMap((name) => {
-    if (isBlocking(name)) return [];
-    const which = ruleOf(name).isList ? ` (${lost[name]})` : '';
-    return abilityDifference(name, `The old key is needed until allow_lost names ${name}${which}`);
-  });
+  return namesOf(lost).flatMap((name) => (isBlocking(name) ? [] : abilityDifference(name, lost)));
 }
 
 /** The other attributes that the copy lacks on such a device. Empty if the call brings no copy there. */

@@ -8,6 +8,7 @@ import { canReencryptFiles, canSwitchOffKeys } from '../../device/migration-abil
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { usersIn } from '../../primitives/keys/allowed-losses.ts';
 import { HASH_SETTINGS } from '../../primitives/keys/hmac-hash.ts';
+import { explainedLosses } from '../../primitives/keys/restrictions.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { returnAdvice } from '../../records/ledger/way-back.ts';
@@ -179,7 +180,7 @@ function lostUses(task: Task): string {
     usersIn(task.values).length === 0
       ? ''
       : ' If the new cluster has such a user, a new plan of migrate shares the keys.';
-  const lack = `Copies ${task.isDue ? 'lack' : 'will lack'} ${task.values.join(', ')}.`;
+  const lack = `Copies ${task.isDue ? 'lack' : 'will lack'} ${explainedLosses(task.values)}.`;
   return `${lack} That concerns ${which(task, 'key')}.${sharing} If no application needs it, accept the loss with allow_lost.`;
 }
 

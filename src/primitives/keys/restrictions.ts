@@ -69,6 +69,10 @@ export const ruleOf = (name: string): Rule => (RULES as Readonly<Record<string, 
 
 export const isAbility = (name: string): boolean => ruleOf(name).ability !== undefined;
 
+/** Returns words for `allow_lost` as a list for people, in which each ability is explained. */
+export const explainedLosses = (names: readonly string[]): string =>
+  names.map((name) => (isAbility(name) ? `${name} (${ruleOf(name).ability})` : name)).join(', ');
+
 /** True if the plan blocks a key whose copy would lack the property. */
 export const isBlocking = (name: RestrictionName): boolean => !isAbility(name) || ruleOf(name).isAsked === true;
 

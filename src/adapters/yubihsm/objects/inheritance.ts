@@ -71,4 +71,4 @@ export function inheritanceFindings(hsm: YubiHsm, args: Inheriting, request: Obj
 export const lostAbilities = (hsm: YubiHsm, args: Inheriting, request: ObjectRequest): readonly Difference[] =>
   lackedWords(hsm, args, request)
     .filter(isAbility)
-    .map((name) => abilityDifference(name, `The old key is needed until allow_lost names ${name}`));
+    .map((name) => abilityDifference(name, args.like?.record?.restrictions));

@@ -7,6 +7,7 @@ import { firstNames } from '../../../primitives/encoding/wording.ts';
 import { usersIn } from '../../../primitives/keys/allowed-losses.ts';
 import { labelText, shownLabel, shownName } from '../../../primitives/keys/key-record.ts';
 import { shownObject } from '../../../primitives/keys/other-object.ts';
+import { explainedLosses } from '../../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../../primitives/lists-by-key.ts';
 import type { Decision } from '../../../records/ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../../../records/ledger/findings.ts';
@@ -77,7 +78,10 @@ export function lostUsesOf(
     usersIn([...lost]).length === 0
       ? ''
       : ' If the new cluster has such a user, keyferry migrate or the playbook share-keys shares the keys.';
-  return { allowLost, text: `Copies lack ${[...lost].join(', ')}.${sharing} If no application needs that, ${line}` };
+  return {
+    allowLost,
+    text: `Copies lack ${explainedLosses([...lost])}.${sharing} If no application needs that, ${line}`,
+  };
 }
 
 /** For keys whose material a key service may need again. `migration` is the path of its file. */
