@@ -16,6 +16,8 @@ export interface Surroundings {
   readonly dataObjects?: readonly { readonly id: string; readonly label: string }[];
   readonly cluster?: ClusterSurroundings;
   readonly kmsKeys?: readonly KmsKeySurroundings[];
+  /** The domains of the login on a YubiHSM, as a mask. */
+  readonly loginDomains?: number;
   /** Sentences about what could not be read, and what follows from that. */
   readonly unread?: readonly string[];
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CAPABILITY_NAMES } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
+import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
 import { aSigner, asAdministrator } from '../support/yubihsm/working-keys.ts';
 import { putLoginKey } from '../support/yubihsm/yubihsm-login-key.ts';
@@ -104,4 +105,13 @@ test('the escrow device is asked nothing about a domain that its login lacks', a
     'keyferry: 1\nmigration: leave\nfrom: source\nto: account\nescrow: target\ninputs: { wrapping_bits: 2048 }\n',
   );
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
+});
+
+test('the rehearsal of a login with one domain is asked nothing either', async () => {
+  const fixture = await withNarrowLogin('pkcs11', true);
+  describe(fixture);
+  await fixture.json(0, 'rehearse', 'rehearsal');
+  const rehearsal = join(fixture.dir, 'rehearsal');
+  const { code, stdout } = await runCli(['migrate', '--dry-run'], { cwd: rehearsal });
+  expect([code, stdout]).toEqual([0, expect.stringContaining('1 key will move')]);
 });

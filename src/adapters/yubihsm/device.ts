@@ -18,6 +18,7 @@ import type {
 import { ActingDevice, withSalt } from '../../device/kit/acting-device.ts';
 import { type Arguments, block } from '../../device/kit/action.ts';
 import { listedObject } from '../../device/kit/listed-object.ts';
+import type { Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
@@ -143,6 +144,10 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
       ...objects,
       { kind: 'hidden', id: '', label: labelHex('hidden domains'), name, digest: null, owners: [], parts },
     ];
+  }
+
+  async surroundings(): Promise<Surroundings> {
+    return { loginDomains: this.#hsm.authority.domains };
   }
 
   /** The device counts how often an object with this type and id was written. */

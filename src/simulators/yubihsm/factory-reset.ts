@@ -15,7 +15,7 @@ const LABEL = Buffer.from(`${FACTORY_KEY.label}\0\xc0\xff\xee\xc0\xff\xee\x01`, 
 /** All 64 bits, including those without a name. New devices report them, and libyubihsm sends them for `all`. */
 const EVERY_BIT = (1n << 64n) - 1n;
 
-const factoryKey = (): StoredObject => ({
+export const factoryKey = (): StoredObject => ({
   type: FACTORY_KEY.type,
   id: FACTORY_KEY.id,
   label: new Uint8Array(LABEL),

@@ -15,13 +15,13 @@ import type { TwinBuilder, TwinKey, TwinOriginal } from '../../device/twin.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { DeviceState, type StoredObject } from './device-state.ts';
+import { factoryKey } from './factory-reset.ts';
 import type { YubiHsmFault } from './faults.ts';
 import { FIRMWARE_LEVELS } from './firmware.ts';
 import { materialFromPkcs8 } from './key-material.ts';
 
 export const YUBIHSM_TWIN: TwinBuilder = {
-  lacking:
-    'An inventory does not show the rights of the login, so the simulated login has all capabilities and domains.',
+  lacking: 'An inventory does not show the rights of the login, so the simulated login has all capabilities.',
   settings: ({ description: { firmware }, callMs, faults }) => {
     const level = FIRMWARE_LEVELS.find((each) => firmware.startsWith(each));
     return {
@@ -33,19 +33,25 @@ export const YUBIHSM_TWIN: TwinBuilder = {
     };
   },
   async store({ state }, keys) {
-    const device = new DeviceState(state);
-    try {
-      device.commit(
-        keys.flatMap((key) => {
-          const object = objectLike(key);
-          return object === null ? [] : [{ kind: 'put', object }];
-        }),
-      );
-    } finally {
-      device.close();
-    }
+    putObjects(
+      state,
+      keys.flatMap((key) => objectLike(key) ?? []),
+    );
+  },
+  async furnish({ state, surroundings: { loginDomains = ALL_DOMAINS } }) {
+    putObjects(state, [{ ...factoryKey(), domains: loginDomains }]);
+    return [];
   },
 };
+
+function putObjects(state: string, objects: readonly StoredObject[]): void {
+  const device = new DeviceState(state);
+  try {
+    device.commit(objects.map((object) => ({ kind: 'put', object })));
+  } finally {
+    device.close();
+  }
+}
 
 function plannedFaults({ seed, keys }: NonNullable<TwinOriginal['faults']>): readonly YubiHsmFault[] {
   const random = seededRandom(seed);
