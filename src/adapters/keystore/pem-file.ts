@@ -2,7 +2,7 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { elementsOf } from '../../primitives/encoding/der.ts';
-import { PEM_LABEL } from '../../primitives/encoding/pem.ts';
+import { PEM_DESCRIPTION, PEM_LABEL } from '../../primitives/encoding/pem.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { certificatesOfPkcs7 } from '../../primitives/formats/certificates/pkcs7.ts';
 import { pemFrom, textFrom } from '../../primitives/storage/read-file.ts';
@@ -35,8 +35,6 @@ interface Block {
 
 /** An object identifier in base64. Each key names its curve itself. */
 const NAMED_CURVE = /^Bg[\w+/=]{1,18}\s*$/;
-/** OpenSSL describes a block with these lines before it, and with the indented lines that follow them. */
-const DESCRIPTION = /^(?:Bag Attributes|Key Attributes|Certificate:|subject=|issuer=).*(?:\r?\n[ \t].*)*/gm;
 const COSIGN_KEY = /^ENCRYPTED (COSIGN|SIGSTORE) PRIVATE KEY$/;
 
 const cosignKey = (): KeyferryError =>
@@ -103,7 +101,7 @@ export async function readPem(bytes: Buffer, passwords: Passwords): Promise<Cont
 /** People keep passwords and other secrets beside their keys. */
 function foreignText(bytes: Buffer): string {
   const pieces = textFrom(bytes).split(ANY_BLOCK);
-  const rest = pieces.length === 1 ? '' : pieces.join('\n').replaceAll('\\n', '\n').replace(DESCRIPTION, '');
+  const rest = pieces.length === 1 ? '' : pieces.join('\n').replaceAll('\\n', '\n').replace(PEM_DESCRIPTION, '');
   return /[\p{L}\p{N}]/u.test(rest) ? rest.trim() : '';
 }
 

@@ -34,3 +34,6 @@ export function pemLabelOf(der: Uint8Array): string {
     .join(' ');
   return STRUCTURES.find(([structure]) => structure.test(tags))?.[1] ?? 'PUBLIC KEY';
 }
+
+/** OpenSSL describes a block with these lines before it, and with the indented lines that follow them. */
+export const PEM_DESCRIPTION = /^(?:Bag Attributes|Key Attributes|Certificate:|subject=|issuer=).*(?:\r?\n[ \t].*)*/gm;

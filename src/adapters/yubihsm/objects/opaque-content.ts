@@ -1,11 +1,12 @@
 /** Splits the content of an opaque object into certificates. The device stores any bytes under any algorithm. */
 import { X509Certificate } from 'node:crypto';
+import { PEM_DESCRIPTION } from '../../../primitives/encoding/pem.ts';
 import { unpackedCertificate } from '../commands/objects.ts';
 
 export interface OpaqueContent {
   /** DER, in the order of the content. No certificate is in the list twice. */
   readonly certificates: readonly Uint8Array[];
-  /** True if the content has more than these certificates, white space and zero bytes. */
+  /** True if the content has more than these certificates, OpenSSL's descriptions, white space and zero bytes. */
   readonly hasMore: boolean;
 }
 
@@ -34,5 +35,6 @@ export function splitContent(stored: Uint8Array): OpaqueContent {
   const rest = take(Buffer.from(unpackedCertificate(stored))).replaceAll(PEM_CERTIFICATE, (_block, body: string) =>
     take(Buffer.from(body, 'base64')),
   );
-  return { certificates: [...found.values()], hasMore: rest.replaceAll('\0', '').trim() !== '' };
+  const foreign = rest.replace(PEM_DESCRIPTION, '').replaceAll('\0', '');
+  return { certificates: [...found.values()], hasMore: foreign.trim() !== '' };
 }
