@@ -32,7 +32,7 @@ export function whyHeld(first: TransitKey): string | null {
     return `it is a later version of ${first.declared.versionOf}, and moves only with that key`;
   if (!isComparable(first.policy)) return staysInVault(first);
   if (first.class === 'secret' && !canProduce(first))
-    return `its min_encryption_version keeps keyferry from comparing the old versions; set it to ${first.policy.min_available_version} for the move`;
+    return `its min_encryption_version keeps keyferry from comparing the old versions; set it to ${first.policy.min_available_version} for the move, and afterwards to ${first.policy.min_encryption_version} in both Vaults`;
   return first.reason ?? null;
 }
 
