@@ -164,6 +164,11 @@ function whyNoImport({ name, store }: Open, { first, derived, kdf }: Proofs): st
 const lacksMinimum = (copy: Policy, source: Proofs): boolean =>
   source.min_encryption_version > Math.max(1, copy.min_encryption_version);
 
+async function raiseMinimum(store: Transit, copy: Policy, source: Proofs): Promise<void> {
+  if (lacksMinimum(copy, source))
+    await store.change(`keys/${copy.name}/config`, { min_encryption_version: source.min_encryption_version });
+}
+
 const RENAME = 'give the key another name with the column new-label in a list of keys';
 
 /** Returns null if the key on the target is the copy, or can become it. */
@@ -274,8 +279,7 @@ const importVersions = action({
             `${open.name} derives from ${name} with ${policy.kdf}, and its source with ${kdf}; ${BACKUP_AND_RESTORE}`,
           );
         if (imported === latestOf(proofs)) {
-          if (lacksMinimum(policy, proofs))
-            await store.change(`keys/${name}/config`, { min_encryption_version: proofs.min_encryption_version });
+          await raiseMinimum(store, policy, proofs);
           return done(outputs);
         }
         await store.change(`keys/${name}/import_version`, blobFor(open, wrapped, imported + 1));
@@ -344,6 +348,7 @@ const addVersions = action({
         const message = `${name} has ${policy.latest_version} versions, and keyferry has imported version ${next}`;
         if (policy.latest_version !== next) return done({}, [{ code: 'verification-failed', message }]);
       }
+      await raiseMinimum(store, policy, proofs);
     } catch (error) {
       throw afterChange(error);
     }

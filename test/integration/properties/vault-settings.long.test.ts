@@ -101,3 +101,21 @@ test.each(everyNth(2, TARGETS, 1))(
   },
   240_000,
 );
+
+test('a version that follows later brings the limit on the older ones along', async () => {
+  await server.call('POST', 'sys/mounts/later', { type: 'transit' });
+  await server.call('POST', 'later/keys/signer', { ...EC, exportable: true });
+  const token = await server.token(await server.printedPolicy('source', 'later'));
+  const address = await server.proxy((_request, forward) => forward());
+  const device = await newTarget('vault');
+  const source = `  source: { adapter: vault, driver: https, address: "${address}", mount: later, token: { env: LATER } }\n`;
+  const fixture = new MigrationFixture(source + device.entry, { LATER: token, ...device.env });
+  fixture.describe('inputs: { allow_lost: hmac }');
+  await fixture.migrate(0);
+
+  await server.call('POST', 'later/keys/signer/rotate', {});
+  await server.call('POST', 'later/keys/signer/config', { min_encryption_version: 2 });
+  await fixture.migrate(0);
+  const copy = await device.vault?.call('GET', 'transit/keys/signer');
+  expect(copy).toMatchObject({ latest_version: 2, min_encryption_version: 2 });
+}, 120_000);
