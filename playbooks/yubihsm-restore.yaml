@@ -14,7 +14,7 @@ devices:
 inputs:
   files: { type: path, description: "the files with one object each; the file name may contain * and ?" }
   wrap_key: { type: secret, description: "the wrap key that they were wrapped under, 64 hex digits (also 48 or 32)" }
-  allow_lost: { type: string, default: "", description: "domains accepts the loss of each domain that the login lacks, and name that of a PKCS#11 name" }
+  allow_lost: { type: string, default: "", description: "objects may lose domains that the login lacks (domains), or a PKCS#11 name (name)" }
 
 items:
   files: "${{ inputs.files }}"
