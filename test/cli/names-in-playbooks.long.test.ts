@@ -97,6 +97,49 @@ test('a key from a file gets no taken label without consent', async () => {
   await fixture.json(0, ...command, '--allow-plaintext', '-i', 'allow_lost=name');
 });
 
+test('a plan file leaves out only the key whose label was taken since, until the other key is renamed', async () => {
+  const fixture = new MigrationFixture();
+  for (const name of ['master/01', 'orders/02']) await generate(fixture, 'source', name);
+  await fixture.json(0, 'plan', ...MOVE.slice(1, -1), '--out', 'move.plan');
+  await generate(fixture, 'target', 'master/a7');
+  expect(await screenOf(fixture, 'run', 'move.plan', '--yes')).toMatch(/^exit 1.*already has another key/);
+  expect(await fixture.labels('target')).toEqual(['master', 'orders']);
+  await relabel(fixture, 'target', 'master', 'other');
+  await fixture.json(0, 'run', 'move.plan', '--yes');
+  expect(await fixture.labels('target')).toEqual(['master', 'orders', 'other']);
+});
+
+test('a plan file and its retry rename no key to a label that was taken since', async () => {
+  const fixture = new MigrationFixture();
+  await generate(fixture, 'source', 'master/01');
+  writeOwn(fixture, [renaming('orders')]);
+  await fixture.json(0, 'plan', 'own.yaml', '--out', 'own.plan');
+  await generate(fixture, 'source', 'orders/02');
+  const { run } = await fixture.json<{ run: string }>(1, 'run', 'own.plan', '--yes');
+  await fixture.json(1, 'retry', run, '--yes');
+  expect(await fixture.labels('source')).toEqual(['master', 'orders']);
+  await relabel(fixture, 'source', 'orders', 'other');
+  await fixture.json(0, 'retry', run, '--yes');
+  expect(await fixture.labels('source')).toEqual(['orders', 'other']);
+});
+
+test('a plan file and its retry import no key under a label that was taken since', async () => {
+  const fixture = new MigrationFixture();
+  fixture.write('master', randomBytes(32));
+  const playbook = ['import-plaintext-key', '--device', 'cluster=target', '-i', 'files=master', '-i', 'after=keep'];
+  await fixture.json(0, 'plan', ...playbook, '--out', 'import.plan');
+  await generate(fixture, 'target', 'master/a7');
+  const command = ['run', 'import.plan', '--yes', '--allow-plaintext'];
+  expect(await screenOf(fixture, ...command)).toMatch(/^exit 1.*already has another key/);
+  const { run } = await fixture.json<{ run: string }>(0, 'status');
+  await fixture.json(1, 'retry', run, '--yes');
+  expect(await fixture.labels('target')).toEqual(['master']);
+  await relabel(fixture, 'target', 'master', 'other');
+  await fixture.json(0, 'retry', run, '--yes');
+  await fixture.json(0, ...command);
+  expect(await fixture.labels('target')).toEqual(['master', 'other']);
+});
+
 test('a retry leaves out a key whose label was taken meanwhile, until the other key is renamed', async () => {
   const fixture = new MigrationFixture();
   await generate(fixture, 'source', 'master/01');

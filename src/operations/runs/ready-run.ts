@@ -243,7 +243,7 @@ async function withPlanFile<Result>(
           ? bound.ledger
           : undefined,
     });
-    return await use({ bound, run, plan, ...since });
+    return await use({ bound, run, plan, ...since, isPlanSaved: true });
   } finally {
     await bound.close();
   }

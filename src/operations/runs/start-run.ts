@@ -20,6 +20,8 @@ export interface ReadyRun extends InventoryComparison {
   /** The id that the new run will get. */
   readonly run: string;
   readonly plan: Plan;
+  /** True if the plan comes from a file. */
+  readonly isPlanSaved?: boolean;
 }
 
 /** Lets a run begin with an observer, and waits for its end. */
@@ -57,7 +59,7 @@ export async function start(
   options: StartOptions,
   { confirm, follow }: Attendance,
 ): Promise<RunResult> {
-  const { bound, run, plan, stale, finished } = ready;
+  const { bound, run, plan, stale, finished, isPlanSaved } = ready;
   const refusal = refusalOf(plan.head, options);
   if (refusal !== null) {
     await recordRefusal(options.home, plan, bound.ledger);
@@ -97,6 +99,7 @@ export async function start(
       playbook: bound.playbook,
       stale,
       finished,
+      isPlanSaved,
     });
     releaseItems(plan);
     releaseItems(journalPlan);

@@ -150,9 +150,8 @@ export async function copiesOnTarget(
     ledger,
     planScope: { inputs: head.inputs, steps: {} },
   });
-  const keys = items.filter(({ source }) => source.kind === 'key');
   const copies = new Map<number, ArrivedCopy>();
-  for await (const { candidate, draft } of decideItems(keys, { ...context, onlyFindsCopies: true })) {
+  for await (const { candidate, draft } of decideItems(items, { ...context, onlyFindsCopies: true })) {
     if (draft.action !== 'duplicate') {
       if (hasNewTwin(candidate, draft)) onNewTwin?.(candidate);
       continue;

@@ -115,7 +115,8 @@ const RETRY_HINT = 'Rename the other key and retry the run, or make a new plan w
 async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['steps']): Promise<ItemEnd | null> {
   const migration = await run.options.currentMigration?.();
   const edit = migration === undefined ? null : whyNotMigrated(run, item, migration);
-  const why = edit ?? (run.isResumed ? await whyNameIsTaken(run, item, prepared) : null);
+  const isPlanOld = run.isResumed || run.options.isPlanSaved === true;
+  const why = edit ?? (isPlanOld ? await whyNameIsTaken(run, item, prepared) : null);
   if (why === null) return null;
   // The ledger of another machine may lack the runs that explain the name.
   if (edit === null && run.isHelper) return { state: 'pending', error: null, reason: why, isUntouched: true };

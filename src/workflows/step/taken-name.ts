@@ -1,10 +1,11 @@
 /**
- * A run can wait for days, for signatures or after a crash. Meanwhile, an application may create a key on the new
- * device under the name that a copy or successor is to get. So a resumed run and a retry repeat the question of
- * the plan.
+ * A plan file or a run can wait for days, for a review, for signatures or after a crash. Meanwhile, an application may
+ * create a key under the name that a copy, a successor, or a renamed or imported key is to get. So the run of a plan
+ * file, a resumed run and a retry repeat the question of the plan.
  */
 
 import { setsAttribute } from '../../device/action-spec.ts';
+import { copiesOnTarget } from '../../plan/saved/compare-inventory.ts';
 import { factOf } from '../../plan/steps/gated-steps.ts';
 import { mayRun, previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { arrivingName, forOwnCopy, isRenamedCopy, takenNameFindings } from '../../plan/target/name-findings.ts';
@@ -25,9 +26,8 @@ type NamingRun = GatedRun & ItemRun & Pick<RunBasis, 'journal'>;
 export async function whyNameIsTaken(run: NamingRun, item: PlanItem, prepared: Scope['steps']): Promise<string | null> {
   const { source } = item;
   const { playbook } = run;
-  if (source.kind !== 'key' || item.action !== 'move' || namedSuccessorIn(source) !== undefined) return null;
+  if (item.action !== 'move' || (source.kind === 'key' && namedSuccessorIn(source) !== undefined)) return null;
   const steps = playbook.each.filter((step) => ['copy', 'successor'].includes(factOf(step, playbook) ?? ''));
-  if (steps.length === 0 || mayHaveCreated(run, item, steps)) return null;
   const { values } = itemContext(run, item, { prepared });
   // The key with the name may be one that the steps of this item will rename first.
   const freesLabel = (step: Step): boolean =>
@@ -35,7 +35,9 @@ export async function whyNameIsTaken(run: NamingRun, item: PlanItem, prepared: S
     steps.some((later) => later.target === step.target && playbook.each.indexOf(later) > playbook.each.indexOf(step)) &&
     previewArguments(step, values).name === 'label';
   try {
-    if (playbook.each.some(freesLabel)) return null;
+    const ofLabel = await withRetry(run.clock, () => whyLabelIsTaken(run, item, values));
+    if (ofLabel !== null || source.kind !== 'key') return ofLabel;
+    if (steps.length === 0 || mayHaveApplied(run, item, steps) || playbook.each.some(freesLabel)) return null;
     for (const step of steps.filter((each) => mayRun(each, values))) {
       const reason = await withRetry(run.clock, () => whyBlocked(run, step, source.record, values));
       if (reason !== null) return reason;
@@ -48,8 +50,29 @@ export async function whyNameIsTaken(run: NamingRun, item: PlanItem, prepared: S
   return null;
 }
 
-/** True if a key that this run has created for the item, in any generation, may still exist. */
-function mayHaveCreated({ journal }: NamingRun, { index }: PlanItem, steps: readonly Step[]): boolean {
+/** Asks about the first step that renames or imports a key, unless an earlier step may have freed its label. */
+async function whyLabelIsTaken(run: NamingRun, item: PlanItem, scope: Scope): Promise<string | null> {
+  const { gate, devices, playbook, plan } = run;
+  const record = item.source.kind === 'key' ? item.source.record : null;
+  const givesLabel = (step: Step): boolean =>
+    setsAttribute(step.spec)
+      ? previewArguments(step, scope).name === 'label'
+      : record === null && step.spec.role?.kind === 'import';
+  const step = playbook.each.find(
+    (each) => mayRun(each, scope) && (each.spec.effect === 'destroy' || givesLabel(each)),
+  );
+  if (step === undefined || !givesLabel(step) || mayHaveApplied(run, item, [step])) return null;
+  const call = { args: previewArguments(step, scope), findings: [] };
+  const context = { gate, devices, playbook, migration: plan.migration };
+  const taken = await takenNameFindings(step, { record, there: null, scope }, call, context);
+  const reason = taken.find(({ level }) => level === 'block')?.reason ?? null;
+  if (reason === null || record !== null) return reason;
+  // The key with the label may have come from this very file.
+  return (await copiesOnTarget(plan, [item], { devices, playbook, ledger: gate.ledger })).size > 0 ? null : reason;
+}
+
+/** True if one of these steps may have worked for the item, in any generation, and has not been undone. */
+function mayHaveApplied({ journal }: NamingRun, { index }: PlanItem, steps: readonly Step[]): boolean {
   const begun = new Set<string>();
   for (const { entry } of journal.entries({ kinds: ['intent', 'outcome'], scopes: ['each', 'undo'], item: index })) {
     if (entry.kind !== 'intent' && entry.kind !== 'outcome') continue;
