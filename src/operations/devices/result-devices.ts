@@ -20,6 +20,8 @@ interface ResultDevices {
   readonly open: OpenDevice;
   /** True if the old files may come back, so that their keys must be seen. */
   readonly isRollback: boolean;
+  /** True if the plan exists already, and its files are to be replaced or put back. */
+  readonly needsManifest?: boolean;
   readonly fileStates?: FileStates | undefined;
   /** With these, no record is read. */
   readonly serials?: ReadonlySet<string> | undefined;
@@ -79,6 +81,7 @@ async function serialsOfResults({
   playbook: { each, over },
   inputs,
   isRollback,
+  needsManifest = false,
   fileStates,
   serials: planned,
 }: Omit<ResultDevices, 'known' | 'open'>): Promise<ReadonlySet<string>> {
@@ -89,6 +92,8 @@ async function serialsOfResults({
   const owner = fileStates ?? over.adapter.newOwner('each-time');
   // The planner reports a manifest or a record that cannot be read.
   const listed = await itemFiles(over, { inputs, steps: {} }, { fileStates }).catch(operatorError);
+  // Without its devices, each file of a planned run would fail, and nothing would name the cause.
+  if (needsManifest && listed instanceof KeyferryError && listed.code === 'manifest-invalid') throw listed;
   for (const { path } of listed instanceof KeyferryError ? [] : listed.files) {
     const record = orNull(() => owner.recordOf(path));
     if (record === null) continue;

@@ -226,6 +226,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     known: file.devices,
     open,
     isRollback: bind.isAlone === true,
+    needsManifest: bind.plan !== undefined && bind.run !== undefined,
     fileStates: bind.fileStates,
     serials: bind.serials,
   });

@@ -154,6 +154,20 @@ test('files that share an IV wait for a decision before their cut-over', async (
   expect([project.decrypt('a', 'files.csv'), project.decrypt('b', 'files.csv')]).toEqual([TEXT, TEXT]);
 });
 
+test('the rollback of a cut-over names a manifest in Windows-1252, and finishes once it is saved again', async () => {
+  const project = await Project.with('data: files.csv');
+  const manifest = `${HEADING.trim()},team\n${project.encrypt('a.enc', TEXT)}${hash('sha256', TEXT)},Zürich\n`;
+  const original = readFile(project, 'a.enc');
+  project.write('files.csv', manifest);
+  await project.migrate(0, ...ALL);
+  const { run } = await project.json<{ run: string }>(0, 'status');
+  project.write('files.csv', Buffer.from(manifest, 'latin1'));
+  expect(await screenOf(project, 'rollback', run, '--yes')).toMatch(/^exit 2.*line 2.*save it as "CSV UTF-8"/);
+  project.write('files.csv', manifest);
+  await project.json(0, 'rollback', run, '--yes');
+  expect(readFile(project, 'a.enc')).toEqual(original);
+});
+
 test('data keys that keep their shared IV need no decision', async () => {
   const project = await Project.with('deks: deks.csv');
   const [iv, dataKey] = [randomBytes(16), randomBytes(32)];
