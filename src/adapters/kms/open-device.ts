@@ -288,7 +288,7 @@ async function openAws({ values, name }: DeviceSettings, context: OpenContext): 
       // Ends a request whose answer stops in the middle.
       socketTimeout: requestTimeout,
       // Requests above this number wait here.
-      httpsAgent: proxy?.agent({ maxSockets, timeout: requestTimeout }) ?? { maxSockets },
+      httpsAgent: proxy?.agent({ maxSockets, timeout: requestTimeout }) ?? { maxSockets, rejectUnauthorized: true },
       httpAgent: { maxSockets },
     },
   });

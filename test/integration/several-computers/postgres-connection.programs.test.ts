@@ -225,6 +225,7 @@ test('the variables for TLS and channel binding have the same effect as in psql'
   const missing = { PGSSLROOTCERT: join(dir, 'no-such-file'), NODE_EXTRA_CA_CERTS: PGSSLROOTCERT };
   await expectBoth('guarded', 'sslmode=require', missing, true);
   await expectBoth('guarded', 'sslmode=verify-full', missing, false);
+  await expectBoth('guarded', 'sslmode=verify-full', { NODE_TLS_REJECT_UNAUTHORIZED: '0' }, false);
 
   const [valid, revoked] = [own.revocationList(false), own.revocationList(true)];
   await expectBoth('guarded', `sslmode=verify-full&sslcrl=${valid}`, { PGSSLROOTCERT }, true);

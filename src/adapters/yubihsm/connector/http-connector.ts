@@ -49,14 +49,17 @@ export class HttpConnector implements Connector {
   readonly #url: URL;
   readonly #timeoutMs: number;
   readonly #agent: Agent;
+  /** Each request gets these options, because a repeated request does not use the agent. */
+  readonly #tls: Pick<HttpConnectorOptions, 'ca'> & { readonly rejectUnauthorized: true };
 
   /** Throws ConnectorFailure if the url cannot be that of a connector. */
   constructor(options: HttpConnectorOptions) {
     this.#url = connectorUrl(options.url);
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     const agentOptions = { keepAlive: true, timeout: IDLE_SOCKET_MS, scheduling: 'lifo' as const };
-    this.#agent =
-      this.#url.protocol === 'https:' ? new TlsAgent({ ...agentOptions, ca: options.ca }) : new Agent(agentOptions);
+    this.#agent = this.#url.protocol === 'https:' ? new TlsAgent(agentOptions) : new Agent(agentOptions);
+    // NODE_TLS_REJECT_UNAUTHORIZED must not switch off the check.
+    this.#tls = { ca: options.ca, rejectUnauthorized: true };
   }
 
   async status(): Promise<ConnectorStatus> {
@@ -114,6 +117,7 @@ export class HttpConnector implements Connector {
     return new Promise((resolve, reject) => {
       const send = this.#url.protocol === 'https:' ? requestHttps : requestHttp;
       const request: ClientRequest = send(new URL(exchange.path, this.#url), {
+        ...this.#tls,
         method: exchange.method,
         headers: exchange.headers,
         agent,

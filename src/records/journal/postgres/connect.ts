@@ -7,7 +7,7 @@ import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { requiresChannelBinding, watchChannelBinding } from './channel-binding.ts';
 import { allowedMethods, watchLoginMethod } from './login-methods.ts';
 import { type DatabaseAccount, passwordFor, takePassword } from './password.ts';
-import { addRevocationLists } from './revocation-lists.ts';
+import { completeVerification } from './revocation-lists.ts';
 
 export async function connect(url: URL, answerMs: number): Promise<Client> {
   takePassword();
@@ -79,7 +79,7 @@ async function open(
     ...(ssl === undefined ? {} : { ssl }),
   });
   const { PGSSLCRL, PGSSLCRLDIR } = process.env;
-  addRevocationLists(client, url, { PGSSLCRL, PGSSLCRLDIR });
+  completeVerification(client, url, { PGSSLCRL, PGSSLCRLDIR });
   const watches = [
     ...(enableChannelBinding ? [watchChannelBinding(client)] : []),
     ...(methods === null ? [] : [watchLoginMethod(client, methods)]),

@@ -1,5 +1,5 @@
 /**
- * Lets TLS refuse a revoked certificate of the server, as `sslcrl` and `sslcrldir` do in libpq
+ * Lets TLS refuse an untrusted certificate of the server, and a revoked one, as `sslcrl` and `sslcrldir` do in libpq
  * (https://www.postgresql.org/docs/current/libpq-connect.html). The client library does not know these settings.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -11,8 +11,8 @@ type Variables = Readonly<Record<'PGSSLCRL' | 'PGSSLCRLDIR', string | undefined>
 
 const PEM_LIST = /-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g;
 
-/** `client` must not be connected yet. As in libpq, a file that does not exist has no effect. */
-export function addRevocationLists(client: Client, url: URL, environment: Variables): void {
+/** `client` must not be connected yet. As in libpq, a list that does not exist has no effect. */
+export function completeVerification(client: Client, url: URL, environment: Variables): void {
   const connection = client.connection as unknown as { ssl: boolean | { rejectUnauthorized?: boolean } };
   const { ssl } = connection;
   if (ssl === false || (ssl !== true && ssl.rejectUnauthorized === false)) return;
@@ -22,7 +22,9 @@ export function addRevocationLists(client: Client, url: URL, environment: Variab
   ].map((path) => (path && existsSync(path) ? path : undefined));
   const crl = [...(file ? listsIn(file, () => [file]) : []), ...(folder ? listsIn(folder, filesIn) : [])];
   // The client library hides the private key in this object from a spread.
-  if (crl.length > 0) connection.ssl = Object.assign(ssl === true ? {} : ssl, { crl });
+  const options = Object.assign(ssl === true ? {} : ssl, crl.length > 0 ? { crl } : {});
+  // NODE_TLS_REJECT_UNAUTHORIZED must not switch off the check.
+  connection.ssl = Object.assign(options, { rejectUnauthorized: true });
 }
 
 /** `openssl rehash` gives each list such a name. */
