@@ -1,4 +1,4 @@
-/** A file of a parcel counts only with an accepted signature, with the state directory that wrote it, or with consent. */
+/** A file of a parcel needs an accepted signature, the state directory that wrote it, or consent. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
