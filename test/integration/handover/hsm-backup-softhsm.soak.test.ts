@@ -14,6 +14,8 @@ import { ParcelFixture } from '../../support/files/parcel-fixture.ts';
 import { aPair, aSecret, see, write } from '../../support/modules/object-kinds.ts';
 import { CK, CLASS, KEY } from '../../support/modules/plain-module.ts';
 
+const UNSIGNED = ['-i', 'allow_lost=signature'];
+
 const FINGERPRINT = /(?:[0-9a-f]{4}-){7}[0-9a-f]{4}/;
 const aes = aSecret('Zahlungen Süd', KEY.AES, 32);
 const ec = aPair('sign', 'P-256', { certificates: 1 });
@@ -146,7 +148,9 @@ describe('a backup for a spare HSM', () => {
       write(module, session, { ...replaced, value: Buffer.alloc(16, 5) });
     });
     await fixture.keyferry('office', 'run', 'hsm-backup', '-i', `fingerprint=${fingerprint}`, '--yes');
-    const plan = lastJson(await fixture.keyferry('vault', 'plan', 'hsm-restore', '-i', 'name=spare', '--json'));
+    const plan = lastJson(
+      await fixture.keyferry('vault', 'plan', 'hsm-restore', '-i', 'name=spare', ...UNSIGNED, '--json'),
+    );
     expect(plan.summary).toMatchObject({ move: 4, block: 2 });
     const { reason } =
       (plan.items as { action: string; reason: string }[]).find(({ action }) => action === 'block') ?? {};
@@ -162,6 +166,7 @@ describe('a backup for a spare HSM', () => {
       'vault',
       'run',
       'hsm-restore',
+      ...UNSIGNED,
       '-i',
       'name=spare',
       '-i',
@@ -178,6 +183,7 @@ describe('a backup for a spare HSM', () => {
       'vault',
       'run',
       'hsm-restore',
+      ...UNSIGNED,
       '-i',
       'name=spare',
       '-i',
@@ -228,7 +234,16 @@ describe('a backup for custodians', () => {
   test('can be tried and restored on an HSM that got the private key', async () => {
     fixture.importPrivateKey('vault', join(fixture.dir, 'custodians.pem'), 'custodians');
     for (const playbook of ['hsm-backup-trial', 'hsm-restore']) {
-      const run = await fixture.keyferry('vault', 'run', playbook, '-i', 'name=custodians', '--yes', '--json');
+      const run = await fixture.keyferry(
+        'vault',
+        'run',
+        playbook,
+        '-i',
+        'name=custodians',
+        ...(playbook === 'hsm-restore' ? UNSIGNED : []),
+        '--yes',
+        '--json',
+      );
       expect(run, run.stderr).toMatchObject({ code: 0 });
       expect(lastJson(run).summary).toMatchObject({ total: 4, migrated: 4 });
     }

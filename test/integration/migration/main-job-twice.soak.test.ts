@@ -18,6 +18,7 @@ const entry = (name: string): string =>
   `  ${name}: { adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${name}, pin: { env: PIN } }\n`;
 
 async function leave(fixture: MigrationFixture, day: number): Promise<Record<string, number>> {
+  fixture.acceptResults();
   const done = await atDay(day, async () => {
     const result = await fixture.migrate(0, '--allow-plaintext', '--cut-over');
     for (const step of [1, 2]) await fixture.retire(0, step);

@@ -71,6 +71,7 @@ soakTest(
     expect(await fixture.migrate(4)).toMatchObject({ runs: [], waitingFor: first.waitingFor });
 
     fixture.certify();
+    fixture.acceptResults();
     const files = filesUnder(fixture);
     for (const label of await fixture.labels('source', 'key.label.startsWith("data-")'))
       files.add(`${label}.bin`, 'aes-cbc', randomBytes(1000), { key: label });
@@ -128,6 +129,7 @@ soakTest('mixed keys on two SoftHSM tokens, with new names and a shifted clock',
     'label,new-label,new-id\naes,,\ndes,,\nmac,,\nwww,www-2027,0a0b\nec,,\nfixed,fixed-2027,\n',
   );
   fixture.describe(`keys: keys.csv\ndata: files.csv\ninputs: { ${STATED} }`);
+  fixture.acceptResults();
   expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({
     move: 5,
     replace: 1,

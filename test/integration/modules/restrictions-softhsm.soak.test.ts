@@ -182,6 +182,7 @@ describe('keys with restrictions', () => {
       TOKEN: true,
       LABEL: 'eternal',
       ID: 'eternal',
+      SENSITIVE: true,
       EXTRACTABLE: true,
       VALUE_LEN: 32,
       DESTROYABLE: false,

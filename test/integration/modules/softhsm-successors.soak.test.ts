@@ -107,7 +107,9 @@ it('successors that somebody has deleted are reported by verify, and retry gener
     '{ do: target.delete-key, with: { key: "${{ steps.found.keys[0] }}" } }',
   );
   expect(await run('verify', first)).toMatchObject({ code: 0 });
-  expect(await run('run', 'delete-one.yaml', '--yes')).toMatchObject({ code: 0 });
+  expect(await run('run', 'delete-one.yaml', '--yes', '--override', 'somebody deletes a key')).toMatchObject({
+    code: 0,
+  });
   expect(await run('verify', first)).toMatchObject({ code: 5 });
   const retried = await run('retry', first, '--yes');
   expect(lastJson(retried), retried.stderr).toMatchObject({ summary: { replaced: 4, needsAttention: 0 } });

@@ -80,7 +80,8 @@ beforeAll(async () => {
   const alone = 'source.generate-key, with: { type: aes, bits: 256, label: payments-alone, id: "05" }';
   const steps = [...keys('source'), ...keys('target'), alone].map((step) => `  - { do: ${step} }\n`).join('');
   const head = 'keyferry: 1\nplaybook: make\ntitle: Make keys\ndevices: { source: pkcs11, target: pkcs11 }\nprepare:\n';
-  writeFileSync(join(dir, 'make.yaml'), head + steps);
+  // The test with NSS generates the keys of the target once more.
+  writeFileSync(join(dir, 'make.yaml'), `${head}${steps}inputs: { allow_lost: { type: string, default: name } }\n`);
   await done('run', 'make.yaml', '--yes');
   expect(uses()).toEqual(BEFORE);
   // A key with the same name is no successor, until a run has recorded it as one.

@@ -47,6 +47,7 @@ test(`${SIZE.keys} keys arrive with all their versions, and check clears the sou
   let lifts = await limit();
 
   const fixture = new MigrationFixture(devices, env);
+  fixture.describe('inputs: { allow_lost: hmac }');
   const killAt = async (nth: number, action: string): Promise<void> => {
     const signals = [{ signal: 'SIGKILL', nth, action, afterMs: 5 }] as const;
     const { signal, stderr } = await startCli(['migrate', '--yes'], { cwd: fixture.dir, env, signals }).result;

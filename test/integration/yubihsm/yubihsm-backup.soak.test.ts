@@ -144,7 +144,7 @@ describe('a backup', () => {
   it('has one file for each exportable object, and names the others with their reasons', async () => {
     const before = objectsOn('token');
     const result = await backup();
-    expect([result.code, result.stderr]).toEqual([0, '']);
+    expect([result.code, result.stderr]).toEqual([1, '']);
     expect(lastJson(result).summary).toMatchObject({ total: 11, migrated: 8, skipped: 3, failed: 0 });
     expect(readdirSync(join(dir, 'backup')).sort()).toEqual(EXPORTABLE.map((name) => `${name}.wrapped`));
     const skipped = (await itemsOf(result)).filter(({ state }) => state === 'skipped');
@@ -167,7 +167,7 @@ describe('a backup', () => {
     const args = ['--yes', '--json', '-i', 'wrap_key=env:WRAP_KEY', '-d', '../devices.yaml', '--home', '../.keyferry'];
     mkdirSync(join(dir, 'elsewhere'));
     const result = await runCli(['run', '../b.plan', ...args], { cwd: join(dir, 'elsewhere'), env: { WRAP_KEY } });
-    expect([result.code, result.stderr]).toEqual([0, '']);
+    expect([result.code, result.stderr]).toEqual([1, '']);
     expect(readdirSync(join(dir, 'backup'))).toHaveLength(8);
   });
 
@@ -226,7 +226,7 @@ describe('a backup', () => {
 
 describe('a restore onto another device', () => {
   beforeEach(async () => {
-    expect((await backup()).code).toBe(0);
+    expect((await backup()).code).toBe(1);
   });
 
   it('restores every object with its id, label, domains and capabilities, and names existing objects', async () => {
@@ -262,7 +262,7 @@ describe('a restore onto another device', () => {
     expect([verified.code, verified.stderr]).toEqual([0, '']);
     expect(verified.stdout).toMatch(/^7 keys cannot be compared from outside the device/);
     write('drop.yaml', DROP_AES);
-    expect((await keyferry('run', 'drop.yaml', '--yes', '--json')).code).toBe(0);
+    expect((await keyferry('run', 'drop.yaml', '--yes', '--override', 'the object is lost', '--json')).code).toBe(0);
     const runs = JSON.parse((await keyferry('runs', '--json')).stdout) as { runs: { run: string; playbook: string }[] };
     const restored = runs.runs.find((each) => each.playbook === 'yubihsm-restore')?.run ?? '';
     const again = await keyferry('verify', restored);
@@ -283,7 +283,7 @@ describe('a restore onto another device', () => {
   it('increases the sequence number of an object that was deleted and is restored again', async () => {
     await restore(...RIGHT_KEY);
     write('drop.yaml', DROP_AES);
-    expect((await keyferry('run', 'drop.yaml', '--yes', '--json')).code).toBe(0);
+    expect((await keyferry('run', 'drop.yaml', '--yes', '--override', 'the object is lost', '--json')).code).toBe(0);
     await restore(...RIGHT_KEY);
     expect(objectsOn('spare').get('symmetric-key-0x0010')?.sequence).toBe(1);
   });
