@@ -163,6 +163,8 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
     checked = await checkOpenObjects(work, found);
   }
 
+  const hasOpenFile = checked.objects.some(({ result }) => result.file !== undefined);
+  if (runs.length > 0 && !hasOpenFile) await planned.planAwaitedCutOvers();
   const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options });
   const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes] };
   const ending = endingOf(command, { ...partsOf(draft), check: report, cutOverKeys: cutOverKeys || undefined });

@@ -125,6 +125,16 @@ export class PlannedStages {
     this.#plans.set(stage, plannedStage(stage, await planStage(this.#work, stage)));
   }
 
+  /** A conversion that has only confirmed files in their places leaves no result for the cut-over that awaits it. */
+  async planAwaitedCutOvers(): Promise<void> {
+    const { statuses } = this;
+    const converting = statuses.filter(({ stage }) => isConverting(stage));
+    if (statuses.some(awaitsRecipient) || converting.some((each) => each.state !== 'started' && expectsWork(each)))
+      return;
+    for (const stage of this.stages)
+      if (stage.name === 'cut-over' && this.statusOf(stage).state === 'later') await this.planAgain(stage);
+  }
+
   /** Call this when a stage has had its turn. */
   update(stage: Stage, { status, document }: PlannedStage, run: string | undefined): void {
     if (run === undefined) this.#plans.set(stage, { status, document });

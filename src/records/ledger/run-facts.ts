@@ -169,6 +169,8 @@ class RunFacts {
   readonly #requested = new Map<number | null, RequestOutputs>();
   /** The result that the run has put in place for each item. */
   readonly #committed = new Map<number | null, CutOver>();
+  /** The items whose results the run has only confirmed, so that their files stay where they are. */
+  readonly #confirmed = new Set<number | null>();
   /** Maps the public keys in a run of step 1 to the names of their private keys. */
   readonly #publicKeys = new Map<KeyEntry, Pick<Locator, 'id' | 'label'>>();
   readonly #aliases = new Map<number | null, string>();
@@ -210,7 +212,8 @@ class RunFacts {
     const at = stored.at === null || (isRollback && ending === 'done') ? startedAt : stored.at;
     this.#ledger.knownAt = Math.max(this.#ledger.knownAt, stored.at ?? 0);
     if (ending === 'done' && !this.#has('packed') && !this.#has('trial')) this.#ledger.lastingRuns.add(run);
-    if (source.kind === 'file') this.#addFile(stored, source, ending, at);
+    const isFound = this.#confirmed.has(stored.item.index) && (ending === 'done' || ending === 'rolled-back');
+    if (source.kind === 'file') this.#addFile(stored, source, isFound ? 'found' : ending, at);
     else if (isObjectClass(source.record.class)) this.#addObject(source.record, ending, at);
     else if (this.#has('service-material')) this.#noteService(targetKeyOf(stored)?.locator, { by: this.#by, at });
     else this.#addKey(stored, source.record, ending, { by: this.#by, at });
@@ -363,6 +366,10 @@ class RunFacts {
         const { digest, iv, original_digest: originalDigest } = entry.outputs as Partial<Record<string, string>>;
         this.#committed.set(entry.call.item, { digest, iv, originalDigest });
       }
+    const confirming = this.#linesOf('result').flatMap((line) => (line.do.endsWith('-in-clear') ? line.id : []));
+    for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: confirming }))
+      if (entry.kind === 'outcome' && entry.outputs && entry.outputs.path === undefined)
+        this.#confirmed.add(entry.call.item);
     for (const { entry } of entries({ kinds: ['outcome'], scopes, steps: aliasSteps(this.#record.plan) })) {
       const { alias } = (entry.kind === 'outcome' && entry.outputs) || {};
       if (entry.kind === 'outcome' && typeof alias === 'string') this.#aliases.set(entry.call.item, alias);

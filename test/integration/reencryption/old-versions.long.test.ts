@@ -82,6 +82,21 @@ test('a corrected row with its digest lets both KEKs go', async () => {
   expect(project.decrypt('a.dek', 'deks.csv')).toEqual(dataKey);
 });
 
+test('only the right digest confirms a data key without its old file, and no second cut-over follows', async () => {
+  const project = await Project.with('deks: deks.csv');
+  const dataKey = randomBytes(32);
+  const row = `${HEADING}${project.encrypt('a.dek', dataKey)}`;
+  project.write('deks.csv', `${row}\n`);
+  await project.migrate(4, ...ALL);
+  project.remove('a.dek.original');
+  project.write('deks.csv', `${row}${hash('sha256', 'another key')}\n`);
+  await project.migrate(1, '--allow-plaintext');
+  expect(await project.neededKeys()).toContain(FIRST);
+  project.write('deks.csv', `${row}${hash('sha256', dataKey)}\n`);
+  expect((await project.migrate(0, '--allow-plaintext')).next).toBe('keyferry retire --step 1');
+  expect(project.decrypt('a.dek', 'deks.csv')).toEqual(dataKey);
+});
+
 test('readable content keeps only its own key, and a digest confirms it without the old file', async () => {
   const project = await Project.with('data: files.csv');
   project.write('files.csv', `${HEADING}${project.encrypt('a', TEXT)}\n`);
