@@ -113,7 +113,8 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
     steps.push(['run', playbook, ...inputs, ...(papers?.keys ? ['--keys keys.csv'] : [])].join(' '));
   }
   const losses = (screen.match(ALLOWED_LOSSES) ?? []).flatMap((list) => list.split(/, ?/));
-  if (losses.length > 0 && !isToken(fixture.kindOf('target')))
+  // A token has every use, but no place for the separate HMAC key of a Vault key.
+  if (losses.length > 0 && (!isToken(fixture.kindOf('target')) || losses.every((loss) => loss === 'hmac')))
     steps.push(`edit consent add ${[...new Set([...(papers?.consent ?? []), ...losses])].join()}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (!steps.some((step) => step.startsWith('keyferry rollback'))) {

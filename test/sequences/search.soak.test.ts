@@ -28,9 +28,7 @@ it.each([
   ['to-kms', 0],
   ['escrow', 2],
   ['from-yubihsm', 2],
-  ['from-vault', 0],
   ['replace-in-vault', 2],
-  ['replace-in-kms', 0],
   ['from-file', 0],
 ] as const)('ends the migration %s with %i destroyed keys and a device that can go', async (theme, destroyed) => {
   const { recipe, keys } = THEMES[theme];
@@ -38,6 +36,17 @@ it.each([
   expect(outcome.left).toBe(keys.length - destroyed);
   expect(outcome.canGo).toBe(true);
 });
+
+it.each(['from-vault', 'replace-in-kms'] as const)(
+  'keeps the old Vault of the migration %s until the operator accepts the loss of its HMAC keys',
+  async (theme) => {
+    const start = THEMES[theme].recipe.length;
+    const asked = await player.play({ theme, victim: 'aes', start, steps: ['check'] });
+    expect(asked.canGo).toBe(false);
+    const answered = await player.play({ theme, victim: 'aes', start, steps: ['finish', 'check'] });
+    expect(answered.canGo).toBe(true);
+  },
+);
 
 it.each([
   ['playbooks', playbookSequences, false],
