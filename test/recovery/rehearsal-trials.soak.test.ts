@@ -120,7 +120,7 @@ function programWith({ file, changes }: Bug, copy: string): string {
 test.each(everyNth(4, BUGS))('trials find a keyferry that $name', async (bug) => {
   const number = BUGS.indexOf(bug);
   const main = programWith(bug, join(dir, `program-${number}`));
-  const options = ['--trials', '1', '--seed', String(bug.seed), '--faults', '--json'];
+  const options = ['--trials', '1', '--seed', String(bug.seed), '--faults', '--json', '-i', 'allow_lost=name'];
   const args = [main, 'rehearse', `rehearsal-${number}`, 'hsm-to-hsm', ...options];
   const { code, stdout } = await new Promise<{ code: unknown; stdout: string }>((resolve) => {
     execFile(process.execPath, args, { cwd: dir }, (error, output) => resolve({ code: error?.code, stdout: output }));
