@@ -160,10 +160,9 @@ describe('the architecture', () => {
       new RegExp(`\\b${whole.replace('.', '\\.')}(?![\\w(-])`),
       ...(action.includes('-') ? [new RegExp(`['"\`]${action}['"\`]`)] : []),
     ]);
-    // Plans of earlier releases record no facts, so their converter has to know the names.
-    const others = [...files].filter(
-      ([path]) => !/^src\/(?:adapters\/files|device\/built-in)\//.test(path) && path !== 'src/records/plans/facts.ts',
-    );
+    // Plans of earlier releases record no facts, and a leftover is stored with the name of its step.
+    const readers = /^src\/(?:adapters\/files\/|device\/built-in\/|records\/(?:upgrade\/plans|plans\/facts)\.ts)/;
+    const others = [...files].filter(([path]) => !readers.test(path));
     expect(
       others.flatMap(([path, text]) =>
         patterns.flatMap((name) => name.exec(text)?.map((hit) => `${path}: ${hit}`) ?? []),

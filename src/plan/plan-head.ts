@@ -1,6 +1,5 @@
 /** Writes the head of a plan. An optional field is absent if it has nothing to say, because the digest covers it. */
 import { groundsInWords, hasGrounds } from '../gate/grounds.ts';
-import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
 import { isGuessable } from '../primitives/keys/key-record.ts';
 import { type HeadWithoutDigest, hashItems, planDevice, saltDigestOf } from '../records/plans/digest.ts';
@@ -28,7 +27,7 @@ export function headOf(
   const salt = Buffer.from(planning.salt).toString('hex');
   const hidesSalt = items.some(hasGuessableFingerprint);
   return {
-    format: hidesSalt ? PLAN_FORMAT : formatFor(items, choosesMechanisms(playbook) || options.keyList !== undefined),
+    format: PLAN_FORMAT,
     playbook: playbook.name,
     title: playbook.title,
     inputs: planning.inputs,
@@ -92,24 +91,8 @@ function originFields(options: MakePlanOptions, { items, inventory }: PlannedIte
   } satisfies Partial<PlanHead>;
 }
 
-/** Returns the oldest format that can hold the plan, so that earlier releases can still run most plans. */
-function formatFor(items: readonly PlanItem[], hasChoices: boolean): HeadWithoutDigest['format'] {
-  if (items.some(needsFormat4)) return 4;
-  if (items.some(({ source }) => source.kind === 'key' && source.listedUsage !== undefined)) return 3;
-  return hasChoices || items.some(hasNewName) ? 2 : 1;
-}
-
 const hasGuessableFingerprint = ({ source }: PlanItem): boolean =>
   source.kind === 'key' && source.record.locator.fingerprint !== null && isGuessable(source.record);
-
-function needsFormat4({ source }: PlanItem): boolean {
-  if (source.kind !== 'key') return false;
-  const { preparedKey, recordedKey, otherHalf, missedPublicKeys, record } = source;
-  const fields = [preparedKey, recordedKey, otherHalf, missedPublicKeys, record.pkcs11Name, record.isMetaObject];
-  return fields.some((field) => field !== undefined);
-}
-
-const hasNewName = ({ source }: PlanItem): boolean => source.kind === 'key' && source.newName !== undefined;
 
 function listInWords(list: KeyList): string {
   if ('found' in list) return 'the keys that the migration has chosen';

@@ -82,7 +82,7 @@ describe('a plan file', () => {
     ],
     [
       'in a newer format',
-      (text) => text.replace('"format":1', '"format":99'),
+      (text) => text.replace('"format":5', '"format":99'),
       'plan-format',
       /bad\.plan is a plan in format 99/,
     ],

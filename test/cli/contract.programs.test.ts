@@ -68,7 +68,7 @@ describe('plan --json', () => {
   test('prints one object with every documented field', () => {
     const plan = onlyJson(kept('plan'));
     expect(plan).toMatchObject({
-      format: 1,
+      format: 5,
       playbook: 'classic-to-cloudhsm',
       digest: expect.stringMatching(DIGEST),
       devices: [

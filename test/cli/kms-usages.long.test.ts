@@ -102,7 +102,7 @@ test('the saved plan of a single playbook keeps the usages, in a format that ear
   const fixture = await withKeyPairs([MAIL, SEAL]);
   fixture.write('keys.csv', 'label,kms-usage\nmail,ENCRYPT_DECRYPT\nseal,SIGN_VERIFY\n');
   expect(await fixture.json(0, 'plan', 'to-kms', '--keys', 'keys.csv', '--out', 'plan.json')).toMatchObject({
-    format: 3,
+    format: 5,
   });
   await fixture.json(0, 'run', 'plan.json', '--yes');
   expect(await fixture.labels('target', 'key.decrypt')).toEqual(['mail']);

@@ -51,7 +51,7 @@ describe('a list of keys', () => {
     for (const list of saved) {
       const { items, format } = await planWith(fixture, list);
       expect([format, items.map(({ label, newName, columns }) => [label, newName, columns])]).toEqual([
-        2,
+        5,
         [
           ['key-0001', { label: 'Zürich' }, { Owner: 'Berg, Anna' }],
           ['key-0003', undefined, undefined],

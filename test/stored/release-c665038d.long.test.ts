@@ -31,8 +31,7 @@ describe('what release c665038d stored', () => {
     await interrupted.expect(/^4 keys/m, 'verify');
     const [run = ''] = await readdir(join(interrupted.dir, '.keyferry/runs'));
     const journal = openSqlite({ path: join(interrupted.dir, '.keyferry/runs', run, 'journal.db'), readOnly: true });
-    // Without new kinds of entries, the old release can still read it.
-    expect(userVersion(journal)).toBe(1);
+    expect(userVersion(journal)).toBe(2);
     journal.close();
   });
 

@@ -20,8 +20,8 @@ import {
   pinnedDocument,
   publicSalt,
 } from '../../records/plans/digest.ts';
-import { withItemCauses, withWarningCauses } from '../../records/plans/earlier-causes.ts';
 import { PLAN_FORMAT, type Plan, type PlanHead, type PlanItem, summaryOf } from '../../records/plans/model.ts';
+import { upgradeHead, upgradeItem } from '../../records/upgrade/plans.ts';
 
 const LINK_DIGITS = 16;
 const SUFFIX = /,"link":"([0-9a-f]{16})"\}$/;
@@ -108,7 +108,7 @@ export function readPlan(lines: Lines, path: string): Plan {
   if (first.done === true) throw new KeyferryError('plan-format', `${path} is empty, so it is not a plan`);
   const head = parseHead(first.value.text, path);
   checkHead(head, path);
-  return { head: withWarningCauses(head), items: readItems(lines, head, path) };
+  return { head: upgradeHead(head), items: readItems(lines, head, path) };
 }
 
 function readItems(lines: Lines, head: PlanHead, path: string): PlanItem[] {
@@ -147,7 +147,7 @@ function parseItem(line: Line, index: number, path: string, previous: PlanItem |
       typeof item.source === 'object' &&
       item.source !== null
     )
-      return compactItem(withItemCauses({ ...item }), previous);
+      return compactItem(upgradeItem({ ...item }), previous);
   } catch (error) {
     if (!(error instanceof SyntaxError) && !(error instanceof TypeError)) {
       throw error;

@@ -31,7 +31,7 @@ import {
   writeWholeFile,
 } from '../../primitives/storage/write-file.ts';
 import type { KeyCause } from '../plans/causes.ts';
-import { causeOfCheck } from '../plans/earlier-causes.ts';
+import { causeOfCheck } from '../upgrade/causes.ts';
 import type { Decision, KeyView } from './entry.ts';
 import type { NamedDevice } from './facts.ts';
 import { FINDINGS, type Finding } from './findings.ts';

@@ -110,18 +110,18 @@ export type Warning = string | { readonly text: string; readonly cause: WarningC
 
 export interface StoredWarnings {
   readonly warnings: readonly string[];
-  /** `at` is a position in `warnings`. Absent in the journals of releases up to 0.5.0. */
-  readonly warningCauses?: readonly (WarningCause & { readonly at: number })[];
+  /** `at` is a position in `warnings`. */
+  readonly warningCauses: readonly (WarningCause & { readonly at: number })[];
 }
 
-export const storedWarnings = (warnings: readonly Warning[]): Required<StoredWarnings> => ({
+export const storedWarnings = (warnings: readonly Warning[]): StoredWarnings => ({
   warnings: warnings.map((warning) => (typeof warning === 'string' ? warning : warning.text)),
   warningCauses: warnings.flatMap((warning, at) => (typeof warning === 'string' ? [] : { ...warning.cause, at })),
 });
 
 /** Returns the warnings that have this cause, and then the others. */
 export function splitWarnings(
-  { warnings, warningCauses = [] }: StoredWarnings,
+  { warnings, warningCauses }: StoredWarnings,
   code: WarningCause['code'],
 ): readonly [matching: readonly string[], others: readonly string[]] {
   const positions = warningCauses.filter((cause) => cause.code === code).map(({ at }) => at);

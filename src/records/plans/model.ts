@@ -17,12 +17,7 @@ import type { Listing } from './key-list.ts';
 import { releaseField } from './release-field.ts';
 import { trialSentences } from './trial-sentences.ts';
 
-/**
- * The newest format. A plan has format 1 unless it needs more: format 2 has lists of keys and the choices of
- * `mechanism: auto`, format 3 has `listedUsage`, and format 4 has `preparedKey`, `recordedKey`, `otherHalf`,
- * `missedPublicKeys` and the names from meta objects. An earlier release would ignore these fields. Format 5 has
- * `saltDigest`.
- */
+/** The format of new plans. records/upgrade converts the earlier ones. */
 export const PLAN_FORMAT = 5;
 
 export type ItemAction = 'move' | 'skip' | 'block' | 'duplicate';
@@ -43,8 +38,6 @@ export interface PlanItem {
   readonly notes: readonly string[];
   /** The positions of the notes that only repeat what the plan is for. Absent if the item has no notes. */
   readonly routineNotes?: readonly number[] | undefined;
-  /** True if `causes` and `routineNotes` come from the sentences of an earlier release. No digest covers them then. */
-  readonly hasRecognisedCauses?: true;
   /**
    * The answer of the gate for a key that the run switches off or destroys. proven: it has another way. only-here: it
    * has none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
@@ -170,8 +163,8 @@ export interface PlanStepLine {
     | 'rotate';
   /** True if some items arrive on a device without this `work`. The plan then calls all its items "processed". */
   readonly isPartial?: true;
-  /** The fact that the step establishes, or null. Absent in plans of earlier releases: ask `factLines` in facts.ts. */
-  readonly establishes?: Fact | null;
+  /** The fact that the step establishes, or null. */
+  readonly establishes: Fact | null;
   /** For steps that create a copy: the uses and restrictions that the playbook changes or may lose on purpose. */
   readonly differs?: readonly string[];
   /** True if people who have a private key can read the keys. Other steps expose them to this computer. */
@@ -209,6 +202,7 @@ export interface PlanApproval {
 
 /** Everything in a plan except its items. */
 export interface PlanHead extends StoredWarnings {
+  /** The format in which the plan was stored. The digest covers it. */
   readonly format: 1 | 2 | 3 | 4 | typeof PLAN_FORMAT;
   readonly playbook: string;
   readonly title: string;
@@ -245,8 +239,6 @@ export interface PlanHead extends StoredWarnings {
   readonly itemsHash: string;
   /** Problems of the whole plan that prevent a run. */
   readonly blocks: readonly string[];
-  /** True if `warningCauses` comes from the sentences of an earlier release. No digest covers it then. */
-  readonly hasRecognisedCauses?: true;
   /** The warnings that the short plan of a migration shows too. Absent if there are none. */
   readonly notable?: readonly string[];
   /** The statements of the items about trust, as sentences for the approvers. Absent if there are none. */

@@ -32,7 +32,7 @@ import {
   sharedFixture,
   succeeded,
 } from '../../support/hosts/shared-fixture.ts';
-import { aCheck, aHead, planItems } from '../../support/journal/journal-fixtures.ts';
+import { aHead, planItems } from '../../support/journal/journal-fixtures.ts';
 import { people } from '../../support/migration/approval-people.ts';
 import { keyName } from '../../support/migration/simulated-migration.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
@@ -237,7 +237,7 @@ test.each([-3_600_000, 0, 3_600_000])('a clock that is %i ms ahead of the databa
   expect(Math.abs(journals.clockAheadMs - ahead)).toBeLessThan(1_800_000);
 });
 
-test('older releases can use a database until it has an entry that they do not know', async () => {
+test('a new run gives an older database the newest version', async () => {
   const database = await server.createDatabase();
   const journals = new SharedJournals(database.url(LONG));
   onTestFinished(() => journals.close());
@@ -248,13 +248,7 @@ test('older releases can use a database until it has an entry that they do not k
   expect(await version()).toBe(2);
 
   await database.query('UPDATE keyferry.version SET version = 1');
-  const append = (entry: unknown) =>
-    journals.append(holder, head, [{ at: 0, payload: JSON.stringify(entry), ticket: 2 }], () => true);
-  await append(aCheck('known'));
-  expect(await version()).toBe(1);
-  await database.query('DELETE FROM keyferry.entries WHERE seq = 2');
-  await database.query('UPDATE keyferry.runs SET last_seq = 1');
-  await append({ kind: 'later' });
+  await journals.create({ ...holder, run: 'next' }, [], [{ ...head, payload: JSON.stringify(aHead('next')) }]);
   expect(await version()).toBe(2);
 });
 

@@ -86,6 +86,7 @@ export async function runbookPlan(of: PlanOf): Promise<{ readonly plan: Plan; re
     itemsHash: '',
     blocks: [],
     warnings: [],
+    warningCauses: [],
     version: '0.0.0',
     createdAt: '2026-01-02T03:04:05Z',
   };

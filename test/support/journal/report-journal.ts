@@ -72,6 +72,7 @@ export function aPlanHead(overrides: Partial<PlanHead> = {}): PlanHead {
     itemsHash: 'cd'.repeat(32),
     blocks: [],
     warnings: [],
+    warningCauses: [],
     version: '0.1.0',
     createdAt: '2026-11-22T10:15:30.000Z',
     ...overrides,

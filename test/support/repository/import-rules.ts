@@ -83,6 +83,8 @@ const ROOMS: Readonly<Record<string, string>> = {
   'src/records/approvals/': 'approvals',
   'src/records/journal/': 'journal',
   'src/records/plans/': 'plans',
+  'src/records/upgrade/unworked-items.ts': 'journal',
+  'src/records/upgrade/': 'upgrade',
   'src/device/proof/': 'proof',
   'src/primitives/keys/': 'keys',
   'src/primitives/storage/': 'storage',
@@ -151,7 +153,18 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the engine knows devices and the journal as ports only, so that it runs over fakes and over other stores',
   },
   plan: {
-    may: ['built-in', 'proof', 'gate', 'ledger', 'plans', 'journal-port', 'playbook', 'adapter-port', ...BASE],
+    may: [
+      'built-in',
+      'proof',
+      'gate',
+      'ledger',
+      'upgrade',
+      'plans',
+      'journal-port',
+      'playbook',
+      'adapter-port',
+      ...BASE,
+    ],
     reason: 'a plan is data made from reads; it must not know how it will be run or stored in a journal',
   },
   gate: {
@@ -159,8 +172,12 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the gate judges by the ledger and the devices, so that plans, runs and checks get the same answer',
   },
   ledger: {
-    may: ['built-in', 'proof', 'plans', 'journal-port', 'adapter-port', ...BASE],
+    may: ['built-in', 'proof', 'upgrade', 'plans', 'journal-port', 'adapter-port', ...BASE],
     reason: 'plans, runs and reports all ask the ledger, so it may know none of them',
+  },
+  upgrade: {
+    may: ['journal-port', 'plans', 'adapter-port', ...BASE],
+    reason: 'it converts what a reader has verified, and only readers call it',
   },
   plans: {
     may: ['built-in', 'playbook', 'adapter-port', ...BASE],
@@ -193,7 +210,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     reason: 'the journal port is what the engine sees, so no store may leak into it',
   },
   journal: {
-    may: ['journal-port', 'plans', 'adapter-port', ...BASE],
+    may: ['journal-port', 'upgrade', 'plans', 'adapter-port', ...BASE],
     reason: 'a journal stores entries and knows nothing of how they come about',
   },
   'adapter-port': {

@@ -53,7 +53,7 @@ describe('a plan file', () => {
 
   test('starts with a head that says what it is', async () => {
     await writePlanFile(path, made.plan);
-    expect(readFileSync(path, 'utf8').slice(0, 400)).toMatch(/^\{"format":1,.*"digest":"[0-9a-f]{64}"/);
+    expect(readFileSync(path, 'utf8').slice(0, 400)).toMatch(/^\{"format":5,.*"digest":"[0-9a-f]{64}"/);
   });
 
   test('can have no items', async () => {

@@ -131,7 +131,8 @@ async function fetchRun(journals: SharedJournals, url: string, dir: string, run:
   const first = await journals.entriesAfter(run, 0, 2);
   const times = first.map(({ at }) => at);
   const items = (await journals.items(run)).map((line) => JSON.parse(line) as PlanItem);
-  const head = decodeEntry(first[0]?.payload ?? '{}') as Extract<Entry, { kind: 'run' }>;
+  // The copy must get the stored bytes, so the head is not converted to the newest format.
+  const head = JSON.parse(first[0]?.payload ?? '{}') as Extract<Entry, { kind: 'run' }>;
   await writeSharedFile(dir, { url, owner: '' });
   await writeNewJournal({ dir, head, items, clock: () => times.shift() ?? 0 });
   await fetchEntries(journals, dir, run);

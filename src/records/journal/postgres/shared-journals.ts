@@ -7,9 +7,8 @@
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import type { ItemRange } from '../journal.ts';
 import type { Machine } from '../shared-work.ts';
-import { decodeEntry } from '../sqlite/entry-json.ts';
 import { HashChain } from '../sqlite/hash-chain.ts';
-import { versionOf } from '../sqlite/schema.ts';
+import { SCHEMA_VERSION } from '../sqlite/schema.ts';
 import { Database, type Query } from './database.ts';
 import {
   addHolder,
@@ -76,7 +75,8 @@ export class SharedJournals {
           [holder.run, start, items.slice(start, start + ITEMS_AT_ONCE)],
         );
       await query(INSERT_ENTRIES, [holder.run, ...columnsOf(entries), holder.id]);
-      await raiseVersion(query, entries);
+      // Older releases would misread the new journal, so they refuse the database from now on.
+      await query('UPDATE keyferry.version SET version = $1 WHERE version < $1', [SCHEMA_VERSION]);
     });
   }
 
@@ -278,7 +278,6 @@ export class SharedJournals {
         await query(`WITH new AS (UPDATE keyferry.runs SET last_seq = $8 WHERE run = $1) ${INSERT_ENTRIES}`, [
           ...[run, ...columnsOf(own), id, own.at(-1)?.seq],
         ]);
-        await raiseVersion(query, own);
         return { entries: [...others, ...own], isOpen };
       }),
     );
@@ -292,7 +291,6 @@ export class SharedJournals {
       await query(`WITH new AS (UPDATE keyferry.runs SET last_seq = $8 WHERE run = $1) ${INSERT_ENTRIES}`, [
         ...[run, ...columnsOf(entries), id, entries.at(-1)?.seq],
       ]);
-      await raiseVersion(query, entries);
     });
   }
 
@@ -372,12 +370,6 @@ export async function withJournals<T>(url: string, use: (journals: SharedJournal
 /** Parameter 1 is the run, and the last one the writer. The others are the results of `columnsOf`. */
 const INSERT_ENTRIES = `INSERT INTO keyferry.entries (run, seq, at, hash, payload, ticket, writer)
   SELECT $1, e.*, $7 FROM unnest($2::bigint[], $3::bigint[], $4::bytea[], $5::text[], $6::bigint[]) AS e`;
-
-/** Older releases that do not know one of these entries refuse the database from then on. */
-async function raiseVersion(query: Query, entries: readonly Pick<SharedEntry, 'payload'>[]): Promise<void> {
-  const version = Math.max(...entries.map(({ payload }) => versionOf(decodeEntry(payload))));
-  if (version > 1) await query('UPDATE keyferry.version SET version = $1 WHERE version < $1', [version]);
-}
 
 const columnsOf = (entries: readonly Omit<SharedEntry, 'writer'>[]): readonly unknown[][] => [
   entries.map(({ seq }) => seq),

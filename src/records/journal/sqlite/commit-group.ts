@@ -14,7 +14,7 @@ import {
 } from '../../../primitives/storage/sqlite.ts';
 import type { ItemState } from '../entry.ts';
 import type { JournalFile } from './journal-reader.ts';
-import { JOURNAL_FILE, STATE_CODES, stateOfCode } from './schema.ts';
+import { JOURNAL_FILE, SCHEMA_VERSION, STATE_CODES, stateOfCode } from './schema.ts';
 
 /** An entry as a row of the tables. It can be cloned into another thread. */
 export interface EntryRow {
@@ -24,8 +24,6 @@ export interface EntryRow {
   readonly scope: number;
   readonly item: number;
   readonly payload: string;
-  /** The lowest version of a journal that may contain the entry. */
-  readonly version: number;
   /** True if the entry is an intent. Its call is then open until an outcome closes it. */
   readonly opens: boolean;
   /** Sequence number of the intent whose call ends with this entry, or 0. */
@@ -73,6 +71,7 @@ export class GroupWriter {
     };
     const statements = this.#statements;
     statements.begin.run();
+    this.#raiseVersion();
     let at = 0;
     for (const row of rows) {
       const hash = hashes.subarray(at, at + HASH_BYTES);
@@ -82,14 +81,13 @@ export class GroupWriter {
       if (row.closes > 0) statements.closeIntent.run(row.closes);
       if (row.moves !== null && row.item >= 0) this.#move(row.item, row.moves, row.seq, effect.counts);
       if (row.resets !== null) effect.resets.set(row.seq, this.#reset(row.resets, row.seq, effect.counts));
-      if (row.version > 1) this.#raiseVersion(row.version);
     }
     return effect;
   }
 
-  #raiseVersion(version: number): void {
+  #raiseVersion(): void {
     const { database } = this.#file;
-    if (userVersion(database) < version) database.exec(`PRAGMA user_version = ${version}`);
+    if (userVersion(database) < SCHEMA_VERSION) database.exec(`PRAGMA user_version = ${SCHEMA_VERSION}`);
   }
 
   /**

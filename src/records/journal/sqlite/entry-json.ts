@@ -1,6 +1,6 @@
 /** The JSON text of a journal entry, as it is stored. */
 import type { Outputs } from '../../../device/adapter.ts';
-import { causeOfLeftover } from '../../plans/earlier-causes.ts';
+import { upgradeEntry } from '../../upgrade/entries.ts';
 import type { Entry } from '../entry.ts';
 
 /** Outputs may contain bytes. In JSON they are written as `{"$bytes": base64}`. */
@@ -17,9 +17,7 @@ export function encodeEntry(entry: Entry): string {
 
 /** Parses an entry. Throws SyntaxError if the text is not JSON. */
 export function decodeEntry(payload: string): Entry {
-  const entry = JSON.parse(payload) as Entry;
-  if (entry.kind === 'leftover' && entry.reason !== null && entry.cause === undefined)
-    return { ...entry, cause: causeOfLeftover(entry.reason) };
+  const entry = upgradeEntry(JSON.parse(payload) as Entry);
   if (entry.kind !== 'outcome' || entry.outputs === null || !payload.includes(BYTES)) return entry;
   return { ...entry, outputs: mapValues(entry.outputs, decodeBytes) };
 }

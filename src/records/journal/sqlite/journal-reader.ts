@@ -6,8 +6,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { SqliteDatabase, SqliteRow, SqliteStatement, SqliteValue } from '../../../primitives/storage/sqlite.ts';
 import { storedReason } from '../../plans/causes.ts';
-import { withItemCauses } from '../../plans/earlier-causes.ts';
 import type { PlanItem } from '../../plans/model.ts';
+import { upgradeItem } from '../../upgrade/plans.ts';
 import type { Entry, ItemState } from '../entry.ts';
 import type { Counts, ItemOrder, ItemRange, Journal, SkippedBy, StoredEntry, StoredItem } from '../journal.ts';
 import { decodeEntry } from './entry-json.ts';
@@ -223,7 +223,7 @@ function storedItem(run: string, row: SqliteRow): StoredItem {
   if (typeof row.line !== 'string') throw journalDamaged(run, `${name} has lost its line of the plan`);
   if (Number(row.seq) > 0 && typeof row.payload !== 'string') throw journalDamaged(run, `${name} has lost its entry`);
   const { line, payload } = row;
-  const item = parse(run, name, () => withItemCauses(JSON.parse(line) as PlanItem));
+  const item = parse(run, name, () => upgradeItem(JSON.parse(line) as PlanItem));
   if (item.index !== row.idx) throw journalDamaged(run, `${name} has the line of another item`);
   const entry = typeof payload === 'string' ? parse(run, name, () => decodeEntry(payload)) : null;
   const hasMatchingEntry =

@@ -16,7 +16,7 @@ import { encodeEntry } from './entry-json.ts';
 import type { HashChain } from './hash-chain.ts';
 import { countsOf, type JournalFile } from './journal-reader.ts';
 import type { OpenIntents } from './open-intents.ts';
-import { columnsOf, JOURNAL_FILE, RUN_SCOPES, versionOf } from './schema.ts';
+import { columnsOf, JOURNAL_FILE, RUN_SCOPES } from './schema.ts';
 
 /**
  * Lets a test stop the journal before or after any write. `seq` is the last entry of the commit. An error that this
@@ -328,7 +328,6 @@ export const entryRow = ({
   entry,
   ...place
 }: Pick<EntryRow, 'seq' | 'at' | 'payload' | 'closes'> & { readonly entry: Entry }): EntryRow => ({
-  version: versionOf(entry),
   opens: entry.kind === 'intent',
   moves: entry.kind === 'item' ? entry.state : null,
   resets: entry.kind === 'reset' ? entry.states : null,

@@ -17,8 +17,7 @@ export const PARTIAL_FILE = nameInRun('new-journal');
 export const APPLICATION_ID = 0x6b666a6c;
 /**
  * The version of new journals: the `user_version` of the file, or the number in the table `version` of a database.
- * keyferry refuses journals with a higher version. Journals of version 1 stay readable, and keep their version until
- * they get an entry that version 1 does not know (see `versionOf`).
+ * keyferry refuses journals with a higher version. An older journal gets this version with its next entry.
  */
 export const SCHEMA_VERSION: number = STATE_RECORDS.journal.version;
 
@@ -105,22 +104,6 @@ export function columnsOf(entry: Entry): EntryColumns {
     default:
       return { kind, scope: NO_SCOPE, item: OUTSIDE };
   }
-}
-
-/** The highest numbers that version 1 knows. */
-const VERSION_1 = { kind: KIND_CODES.helper, scope: SCOPE_CODES.finally, state: STATE_CODES.replaced };
-
-/**
- * Returns the lowest version of a journal that may contain this entry. If you add a field that changes the meaning of
- * an entry, return a higher version here. Older releases then refuse the journal and do not misread it.
- */
-export function versionOf(entry: Entry): number {
-  const { kind, scope } = columnsOf(entry);
-  const states = entry.kind === 'item' ? [entry.state] : entry.kind === 'reset' ? entry.states : [];
-  const isKnown = kind <= VERSION_1.kind && scope <= VERSION_1.scope;
-  // Every new journal has the newest version, because its head and its items come from a new plan.
-  const isHead = entry.kind === 'run';
-  return isKnown && !isHead && states.every((state) => STATE_CODES[state] <= VERSION_1.state) ? 1 : SCHEMA_VERSION;
 }
 
 /**

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { openSqlite } from '../../../primitives/storage/sqlite.ts';
 import { fileError, pathExists } from '../../../primitives/storage/write-file.ts';
+import { UnworkedItems } from '../../upgrade/unworked-items.ts';
 import type { Entry, ItemState } from '../entry.ts';
 import type { Counts, ItemOrder, ItemRange, Journal, SkippedBy, StoredEntry, StoredItem } from '../journal.ts';
 import { openForWriting } from './commit-group.ts';
@@ -30,7 +31,6 @@ import {
 import { type Committer, type JournalTuning, JournalWriter } from './journal-writer.ts';
 import { type NewJournal, writeNewJournal } from './new-journal.ts';
 import { APPLICATION_ID, JOURNAL_FILE, PARTIAL_FILE } from './schema.ts';
-import { UnworkedItems } from './unworked-items.ts';
 
 export interface CreateJournalOptions extends JournalTuning, Omit<NewJournal, 'clock'> {
   readonly run: string;

@@ -76,6 +76,7 @@ describe('a plan as text', () => {
     ...deletion,
     id: 'finally_1',
     device: 'source',
+    establishes: null,
     pointOfNoReturn: true,
     object: 'key of step wrapper',
     deletes: 'temporary',
@@ -179,7 +180,12 @@ describe('a plan as text', () => {
       pointOfNoReturn: true,
     };
     const text = await show(
-      { exposesPlaintext: true, blocks: ['no common mechanism'], finally: [step], fingerprinted: false },
+      {
+        exposesPlaintext: true,
+        blocks: ['no common mechanism'],
+        finally: [{ ...step, establishes: null }],
+        fingerprinted: false,
+      },
       [],
     );
     expect(text).toMatch(/keys would move if the plan were not blocked\.$/m);
@@ -225,7 +231,7 @@ describe('a plan as JSON', () => {
     const made = await planned({ source: { keys: [{ label: 'a' }] }, target: { trust: 'software' } });
     const json = await shown(made);
     expect(json).toMatchObject({
-      format: 1,
+      format: 5,
       playbook: 'test-route',
       digest: made.plan.head.digest,
       summary: { total: 1, move: 1, skip: 0, block: 0, duplicate: 0 },

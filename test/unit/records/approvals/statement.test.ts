@@ -54,7 +54,7 @@ describe('the statement that an approver signs', () => {
 
   test('says that a run works on files and needs no device', () => {
     const step = { id: 'each_1', do: 'file.commit', summary: 'Commit', device: 'keyferry', effect: 'create' };
-    const each = [{ ...step, pointOfNoReturn: false, work: 'commit' as const }];
+    const each = [{ ...step, pointOfNoReturn: false, work: 'commit' as const, establishes: null }];
     const about = subjectOf({ target: 'file', action: 'commit' }, { ...aPlanHead(), each, devices: [] });
     const text = statementText({ ...FACTS, request: { ...FACTS.request, about } });
     expect(text).toContain('\ndevices: none\nkeys: none; files: 2 of 2 will be replaced\n');

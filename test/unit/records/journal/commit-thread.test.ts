@@ -25,7 +25,6 @@ const row = (seq: number, more: Partial<EntryRow> = {}): EntryRow => ({
   scope: 0,
   item: -2,
   payload: JSON.stringify(aCheck(`${seq}`)),
-  version: 1,
   opens: false,
   closes: 0,
   moves: null,

@@ -4,6 +4,7 @@ import { placesIn } from '../../../../src/operations/status/places.ts';
 import { nextStepOf } from '../../../../src/operations/status/retirement.ts';
 import type { RecordedRun } from '../../../../src/records/ledger/run-facts.ts';
 import type { PlanStepLine } from '../../../../src/records/plans/model.ts';
+import { upgradeHead } from '../../../../src/records/upgrade/plans.ts';
 import {
   arrived,
   aStepLine,
@@ -13,7 +14,7 @@ import {
   recordedRun,
   stored,
 } from '../../../support/journal/ledger-runs.ts';
-import { aPlanItem, aRecord } from '../../../support/journal/report-journal.ts';
+import { aPlanHead, aPlanItem, aRecord } from '../../../support/journal/report-journal.ts';
 
 const plain = aRecord('payments-1', { attributes: { encrypt: true, decrypt: true } });
 const key = { ...plain, locator: { ...plain.locator, fingerprint: { method: 'digest', value: 'ab' } } } as const;
@@ -108,7 +109,8 @@ test.each([
   [['source.wrap-key', 'file.write'], 'packed/null'],
   [['source.wrap-key', 'file.write-package'], 'packed/null'],
 ])('the steps %j of an earlier release are converted', async (actions, expected) => {
-  const each = actions.map((action) => ({ ...aStepLine(null), do: action, establishes: undefined }) as PlanStepLine);
+  const { establishes: _fact, ...line } = aStepLine(null);
+  const { each } = upgradeHead(aPlanHead({ each: actions.map((action) => ({ ...line, do: action }) as PlanStepLine) }));
   expect(await placeAfter([recordedRun(1, null, [arrived(key)], { each })])).toBe(expected);
 });
 

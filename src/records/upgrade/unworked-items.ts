@@ -2,14 +2,15 @@
  * Earlier releases recorded an item as `migrated` whenever none of its steps had failed, even if its work was left out.
  * These entries stay as they are. But if the journal proves that the work is missing, every reader sees a skipped item.
  */
-import { factLines } from '../../plans/facts.ts';
-import type { PlanHead } from '../../plans/model.ts';
-import { workSteps } from '../../plans/work.ts';
-import type { ItemState } from '../entry.ts';
-import type { Counts, SkippedBy, StoredItem } from '../journal.ts';
-import { readingJournal } from './journal-errors.ts';
-import type { JournalFile } from './journal-reader.ts';
-import { KIND_CODES, STATE_CODES } from './schema.ts';
+
+import type { ItemState } from '../journal/entry.ts';
+import type { Counts, SkippedBy, StoredItem } from '../journal/journal.ts';
+import { readingJournal } from '../journal/sqlite/journal-errors.ts';
+import type { JournalFile } from '../journal/sqlite/journal-reader.ts';
+import { KIND_CODES, STATE_CODES } from '../journal/sqlite/schema.ts';
+import { factLines } from '../plans/facts.ts';
+import type { PlanHead } from '../plans/model.ts';
+import { workSteps } from '../plans/work.ts';
 
 const REASON = 'an earlier release recorded it as done, but none of the steps that do its work has run';
 

@@ -1,13 +1,12 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { stageStatus } from '../../../../src/operations/migration/stage-status.ts';
-import { readMigrationPlan } from '../../../../src/plan/saved/migration-plan-file.ts';
-import { readPlanFile, writePlanFile } from '../../../../src/plan/saved/plan-file.ts';
-import { hashItems } from '../../../../src/records/plans/digest.ts';
-import { causeOfCheck, withItemCauses } from '../../../../src/records/plans/earlier-causes.ts';
-import type { PlanItem } from '../../../../src/records/plans/model.ts';
+import { readPlanFile } from '../../../../src/plan/saved/plan-file.ts';
+import { documentDigest } from '../../../../src/records/plans/digest.ts';
+import type { PlanItem, PlanStepLine } from '../../../../src/records/plans/model.ts';
+import { causeOfCheck } from '../../../../src/records/upgrade/causes.ts';
+import { upgradeHead, upgradeItem } from '../../../../src/records/upgrade/plans.ts';
 import { REPOSITORY } from '../../../support/cli/built-cli.ts';
-import { folderOfTest } from '../../../support/runner/test-folders.ts';
 
 const SAMPLES = join(REPOSITORY, 'test/stored/samples/0f64ddba');
 const USAGE = 'and a KMS key has one usage: say with usage: whether it is for SIGN_VERIFY or KEY_AGREEMENT';
@@ -25,12 +24,12 @@ const itemWith = (fields: Partial<PlanItem>): PlanItem => ({
 
 test('only an item without stored causes gets them from its sentences', () => {
   const notes = ['2 keys of this plan have its material', 'has 1 certificate'];
-  expect(withItemCauses(itemWith({ notes }))).toMatchObject({
+  expect(upgradeItem(itemWith({ notes }))).toMatchObject({
     causes: [{ code: 'lacks-usage', values: ['SIGN_VERIFY', 'KEY_AGREEMENT'] }],
     routineNotes: [1],
   });
   const stored = { notes, causes: [], routineNotes: [] };
-  expect(withItemCauses(itemWith(stored))).toEqual(itemWith(stored));
+  expect(upgradeItem(itemWith(stored))).toEqual(itemWith(stored));
 });
 
 test.each([
@@ -42,15 +41,20 @@ test.each([
   expect(causeOfCheck({ finding, reason })).toEqual(cause);
 });
 
-test('the recognised causes change no digest of a plan that 0.5.0 has saved', async () => {
-  const blocked = await readPlanFile(join(SAMPLES, 'reasons/blocked.plan'));
-  expect(blocked.items.some(({ hasRecognisedCauses }) => hasRecognisedCauses)).toBe(true);
-  const copy = join(folderOfTest(), 'copy.plan');
-  await writePlanFile(copy, blocked);
-  expect(await readPlanFile(copy)).toEqual(blocked);
+test('a plan that 0.5.0 has saved gets its causes, and keeps its digest', async () => {
+  const { head, items } = await readPlanFile(join(SAMPLES, 'reasons/blocked.plan'));
+  expect(items.filter(({ action }) => action === 'block').every(({ causes }) => causes !== undefined)).toBe(true);
+  expect(documentDigest(head.document)).toBe(head.digest);
+});
 
-  const { stages } = await readMigrationPlan(join(SAMPLES, 'effects/friday.plan'));
-  expect(stages.map(({ plan }) => hashItems(plan.items))).toEqual(stages.map(({ plan }) => plan.head.itemsHash));
+test('the steps of a plan without facts get them, and the losses that its playbook has allowed', async () => {
+  const { head } = await readPlanFile(join(SAMPLES, 'reasons/blocked.plan'));
+  const each = ['old.wrap-key', 'new.unwrap-key'].map((action) => ({ do: action }) as PlanStepLine);
+  const upgraded = upgradeHead({ ...head, each, inputs: { allow_lost: 'derive, wrap' }, document: {} });
+  expect(upgraded.each).toEqual([
+    { do: 'old.wrap-key', establishes: null },
+    { do: 'new.unwrap-key', establishes: 'copy', differs: ['derive', 'wrap'] },
+  ]);
 });
 
 test('a stage knows a cause that is not among its most frequent reasons', async () => {

@@ -2,15 +2,7 @@
  * Releases up to 0.5.0 stored a cause only as a part of a sentence. This file recognises those sentences when a plan
  * file, a journal or a ledger file is loaded. The patterns describe stored text, so they never follow a new wording.
  */
-import {
-  type ItemCause,
-  type KeyCause,
-  type LeftoverCause,
-  NO_CAUSES,
-  storedWarnings,
-  type Warning,
-} from './causes.ts';
-import type { PlanHead, PlanItem } from './model.ts';
+import { type ItemCause, type KeyCause, type LeftoverCause, NO_CAUSES, type Warning } from '../plans/causes.ts';
 
 /** The first group of a pattern has the values of the cause. */
 const ITEM_REASONS: readonly (readonly [ItemCause['code'], RegExp])[] = [
@@ -31,19 +23,11 @@ const ROUTINE_NOTES = [
   /^[a-z, ]+ will be switched off$/,
 ];
 
-/** Completes an item that was just parsed, unless it has stored its causes. */
-export function withItemCauses(item: PlanItem): PlanItem {
-  const { action, reason, notes = [] } = item;
-  if ((action === 'block' || action === 'skip') && item.causes === undefined)
-    Object.assign(item, { causes: causesOfReason(reason ?? ''), hasRecognisedCauses: true });
-  if (notes.length > 0 && item.routineNotes === undefined) {
-    const routineNotes = notes.flatMap((note, at) => (ROUTINE_NOTES.some((pattern) => pattern.test(note)) ? at : []));
-    Object.assign(item, { routineNotes, hasRecognisedCauses: true });
-  }
-  return item;
-}
+/** Returns the positions of the notes that only repeat what the plan is for. */
+export const routineNotesIn = (notes: readonly string[]): readonly number[] =>
+  notes.flatMap((note, at) => (ROUTINE_NOTES.some((pattern) => pattern.test(note)) ? at : []));
 
-function causesOfReason(reason: string): readonly ItemCause[] {
+export function causesOfReason(reason: string): readonly ItemCause[] {
   const causes = ITEM_REASONS.flatMap(([code, pattern]) => {
     const match = pattern.exec(reason);
     return match === null ? [] : { code, values: match[1]?.split(' or ') };
@@ -51,16 +35,10 @@ function causesOfReason(reason: string): readonly ItemCause[] {
   return causes.length === 0 ? NO_CAUSES : causes;
 }
 
-/** No digest covers recognised causes, so they are never taken from a file. */
-export function withWarningCauses(head: PlanHead): PlanHead {
-  if (head.warningCauses !== undefined && !head.hasRecognisedCauses) return head;
-  return { ...head, ...storedWarnings(head.warnings.map(warningOf)), hasRecognisedCauses: true };
-}
-
 const PUBLIC_HALVES =
   /^the playbook leaves out [^;]*; (it is the public key of a selected pair|all of them (are public keys|is the public key) of selected pairs)$/;
 
-function warningOf(text: string): Warning {
+export function warningOf(text: string): Warning {
   if (text.startsWith('data may still need ')) return { text, cause: { code: 'open-data' } };
   if (PUBLIC_HALVES.test(text)) return { text, cause: { code: 'public-halves' } };
   const [, objects] = /^\S+ step \S+ \(\S+\.report-certificates\): (.*)$/s.exec(text) ?? [];
