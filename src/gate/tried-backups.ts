@@ -1,4 +1,5 @@
 /** Finds a backup that another HSM has tried, and that has the file of a key now. */
+
 import type { BoundDevice } from '../device/adapter.ts';
 import { hasMaterial, saltBytes } from '../device/proof/material.ts';
 import { withoutTag } from '../device/serial-numbers.ts';
@@ -7,6 +8,7 @@ import { locatorName } from '../primitives/keys/key-record.ts';
 import type { Arrival } from '../records/ledger/facts.ts';
 import type { Folder } from '../records/ledger/folders.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
+import { isAtLeast } from '../records/order/moment.ts';
 import type { OpenFolders } from './folder-pairs.ts';
 import type { OldKey } from './old-key.ts';
 import type { Substitute } from './substitute.ts';
@@ -35,7 +37,7 @@ export class TriedBackups {
   /** The pair that opens the backup must be on another device than the key. */
   #isTriedElsewhere(packing: Arrival, old: OldKey): boolean {
     const trial = this.#ledger.find({ locator: packing.locator })?.trial;
-    if (trial === undefined || trial.at < packing.at) return false;
+    if (trial === undefined || !isAtLeast(trial, packing)) return false;
     // Different tags of a serial number prove that there are two devices only if one command has opened both.
     const own = withoutTag(old.record.locator.serial);
     return trial.by.devices.every(({ serial }) => withoutTag(serial) !== own);

@@ -9,7 +9,7 @@ import { type KeyRecord, usesIn } from '../primitives/keys/key-record.ts';
 import { hasFixedUses } from '../primitives/keys/working-key.ts';
 import type { KeyEntry } from '../records/ledger/entry.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
-import { hasRemovedStatement, outOfService } from '../records/ledger/out-of-service.ts';
+import { hasRemovedStatement, type OutOfService, outOfService } from '../records/ledger/out-of-service.ts';
 
 export const DAY_MS = 86_400_000;
 
@@ -28,10 +28,11 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   const refuse = (reason: string, end = 0) => ({ isReady: false, reason, end });
   const uses = usesIn(record.attributes);
   const entry = ledger.find(record);
+  const retirement = outOfService(entry, now);
+  if (retirement?.isMisdated) return refuse(whyMisdated(retirement, now));
   if (uses.length > 0 && entry?.isStatedUnused !== true) return refuse(whyWorking(record, entry));
-  const retirement = outOfService(entry);
-  if (retirement === undefined && entry?.workedAt !== undefined)
-    return refuse(`it was seen working on ${dayOf(entry.workedAt)}; repeat step 2, which starts a new waiting time`);
+  if (retirement === undefined && entry?.worked !== undefined)
+    return refuse(`it was seen working on ${dayOf(entry.worked.at)}; repeat step 2, which starts a new waiting time`);
   if (retirement === undefined)
     return refuse(
       'no run in this state directory has retired it; use the state directory of the run that did, or run stop-decrypting here, which starts the waiting time today',
@@ -42,18 +43,18 @@ export function judgeRetirement(record: KeyRecord, { ledger, days, now }: Waitin
   if (hidden !== undefined)
     return refuse(`run ${hidden} cannot be read, and may know files that still need it; see keyferry status ${hidden}`);
   if (!isOver) return refuse(`run ${run}, which retires it, has not ended; resume or cancel that run first`);
-  if (at > now)
-    return refuse(
-      `run ${run} retired it on ${dayOf(at)}, which is in the future; correct the clock of this computer, or if it was wrong then, roll back steps 2 and 1 and repeat them`,
-    );
-  const start = retirement.startsLater
-    ? `run ${run}; counted from a later run for this key; if a slow clock has dated step 2, the key has waited less, so roll that run back and repeat it`
-    : `run ${run}`;
+  const start = `run ${run}${retirement.startsLater ? '; counted from a later run of step 1' : ''}`;
   const since = `${entry?.isStatedUnused ? 'stated to be unused' : 'unused'} since ${dayOf(at)} (${start})`;
   const end = at + days * DAY_MS;
   return now < end
     ? refuse(`${since}, and may be destroyed after ${new Date(end).toISOString().slice(0, 16)}Z`, end)
     : { isReady: true, reason: since, end };
+}
+
+/** Returns the end of a sentence about the key. */
+export function whyMisdated({ by: { run }, at }: OutOfService, now: number): string {
+  const fact = `run ${run} retired it on ${dayOf(at)}, which is ${at > now ? 'in the future' : 'before the date of an earlier record'}`;
+  return `${fact}; make sure that the clock of this computer is right, and repeat step 2, which starts a new waiting time`;
 }
 
 function whyWorking(record: KeyRecord, entry: KeyEntry | undefined): string {

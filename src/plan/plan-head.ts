@@ -46,6 +46,7 @@ export function headOf(
     effects: run.effects,
     version: options.version,
     createdAt: (options.now?.() ?? new Date()).toISOString(),
+    position: planning.ledger.positions.next().position,
     ...originFields(options, planned),
   };
 }

@@ -2,6 +2,7 @@
  * One old key and its counterpart on devices in memory, which only answer the gate's questions. A test changes this
  * description, and then asks a need about it with each kind of copy.
  */
+
 import { vi } from 'vitest';
 import type { BoundDevice, KeyDevice, OtherObject } from '../../src/device/adapter.ts';
 import { type Conventions, RSA_PADDINGS } from '../../src/device/conventions.ts';
@@ -25,6 +26,7 @@ import {
 import type { Choices } from '../../src/records/ledger/current-migration.ts';
 import { viewOf } from '../../src/records/ledger/entry.ts';
 import { Ledger } from '../../src/records/ledger/ledger.ts';
+import { EARLIER_RELEASE } from '../../src/records/order/moment.ts';
 
 const SALT = '00112233445566778899aabbccddeeff';
 const NOW = Date.parse('2027-01-01');
@@ -177,8 +179,9 @@ function recordSuccessor({ old, target, ledger }: World, record: KeyRecord): voi
   const by = { run: 'replacing', salt: SALT, devices: [], differs: [], isWeak: false };
   const { locator } = recordOf('new', successor, SALT_BYTES);
   const source = record.locator.fingerprint;
-  const arrival = { by, at: NOW, kind: 'successor', locator, source, isCompared: false, state: 'holds' } as const;
-  ledger.seen(viewOf(record), NOW)?.arrive(arrival);
+  const moment = { at: NOW, position: EARLIER_RELEASE };
+  const arrival = { by, ...moment, kind: 'successor', locator, source, isCompared: false, state: 'holds' } as const;
+  ledger.seen(viewOf(record), moment)?.arrive(arrival);
 }
 
 const NO_CHOICES: Partial<Choices> = {

@@ -26,7 +26,6 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
   const matchesWhere = (record: KeyRecord): boolean => condition === null || condition(keyScope(record, name));
   const open = await deviceOpener(shell, { options });
   return await withOpenDevice(shell, settings, open, async ({ device, description }) => {
-    const at = Date.now();
     const records: KeyRecord[] = [];
     const display = await shell.showReading('keys');
     try {
@@ -43,7 +42,7 @@ export async function keys(shell: Shell, name: string, options: CommonOptions & 
     if (await pathExists(options.home)) {
       const { recordListedKeys } = await import('../../operations/project/working-keys.ts');
       // People need this list especially when the state directory is damaged.
-      const note = await recordListedKeys(options.home, { ...description, name }, records, at).catch(
+      const note = await recordListedKeys(options.home, { ...description, name }, records).catch(
         (error: unknown) =>
           `keyferry could not record whether a retired key works again: ${operatorError(error).message}`,
       );

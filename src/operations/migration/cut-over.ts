@@ -35,7 +35,14 @@ export async function recordCutOver(
       if (ledger.awaitsCutOver(key) || latest !== key.versions?.latest) stated += 1;
     }
     if (lines.length === 0 || (stated > 0 && (await agrees?.(stated)) === false)) continue;
-    const head = { kind: 'cut-over', at: Date.now(), device, others: [], salt: '', isComplete: false } as const;
+    const head = {
+      kind: 'cut-over',
+      ...ledger.positions.next(),
+      device,
+      others: [],
+      salt: '',
+      isComplete: false,
+    } as const;
     await writeRecord(options.home, { ...head, total: lines.length }, lines);
     total += lines.filter(({ successorFrom }) => successorFrom !== undefined).length;
   }

@@ -1,7 +1,6 @@
 /** Takes one step of the retirement for the keys of a migration that the check has cleared. */
 
 import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
-import { DAY_MS } from '../../gate/waiting-time.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
@@ -248,10 +247,11 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
 }
 
 /** This is no refusal, because the clock of the earlier runs may have been the wrong one. */
-function slowClockNotes({ knownAt }: Ledger): readonly string[] {
-  if (knownAt <= Date.now() + DAY_MS) return [];
+function slowClockNotes({ positions }: Ledger): readonly string[] {
+  const { laterDate } = positions.next().position;
+  if (laterDate === undefined) return [];
   return [
-    `CHECK THE CLOCK: this computer has the date ${dayOf(Date.now())}, but keyferry has records from ${dayOf(knownAt)}. If the clock is slow, correct it before this step, or the waiting time ends too early.`,
+    `CHECK THE CLOCK: this computer has the date ${dayOf(Date.now())}, but keyferry has records from ${dayOf(laterDate)}. If the clock is slow, correct it before this step, or you will have to repeat it.`,
   ];
 }
 

@@ -4,18 +4,22 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { FirstReadings } from '../../records/ledger/first-reading.ts';
 import { Ledger } from '../../records/ledger/ledger.ts';
+import { NO_PROJECT } from '../../records/ledger/project.ts';
 import { addRecord } from '../../records/ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../records/ledger/records.ts';
 import { readRenames } from '../../records/ledger/rename-records.ts';
 import { addRun } from '../../records/ledger/run-facts.ts';
+import { momentsOf, noteRun } from '../../records/ledger/run-moments.ts';
 import { sharedFolder } from '../../records/ledger/shared-folder.ts';
+import { byRank, EARLIER_RELEASE } from '../../records/order/moment.ts';
+import { Positions } from '../../records/order/positions.ts';
 import type { KnownRuns } from '../status/known-runs.ts';
 import type { RunRecord } from '../status/run-record.ts';
 import { loadFileJob } from './file-job.ts';
 import { runsIn } from './find-run.ts';
 import { openProject } from './open-project.ts';
 import type { GivenMigration } from './read-migration.ts';
-import { withRecord } from './read-run.ts';
+import { readRun, withRecord } from './read-run.ts';
 import { otherComputersOf } from './shared-database.ts';
 
 /** Calls `use` for every run, oldest first. Returns the errors of the runs that cannot be read, by their ids. */
@@ -40,12 +44,14 @@ export async function knownRuns(
   given: GivenMigration = {},
 ): Promise<KnownRuns> {
   given.history?.release();
-  const ledger = new Ledger(await openProject(home, given));
+  const ledger = new Ledger(await openProject(home, given), new Positions(home));
   ledger.others = await otherComputersOf(home);
   ledger.firstReadings = await FirstReadings.of(home);
   const damage: KeyferryError[] = [];
-  for (const rename of await readRenames(home, (error) => void damage.push(operatorError(error))))
+  for (const rename of await readRenames(home, (error) => void damage.push(operatorError(error)))) {
     ledger.renames.add(rename);
+    ledger.positions.note({ at: rename.at, position: EARLIER_RELEASE });
+  }
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {
@@ -87,7 +93,7 @@ export async function storedRecords(
   if (others !== undefined) return await others.records(onError);
   const stored: StoredRecord[] = [];
   for (const path of await recordPaths(home)) stored.push(...[(await readRecord(path).catch(onError)) ?? []].flat());
-  return stored.sort((a, b) => a.head.at - b.head.at);
+  return stored.sort((a, b) => byRank(a.head, b.head));
 }
 
 async function onlyWaveOf(record: RunRecord): Promise<string | undefined> {
@@ -100,6 +106,18 @@ async function onlyWaveOf(record: RunRecord): Promise<string | undefined> {
     if (source.wave === undefined || source.wave.toLowerCase() !== only?.toLowerCase()) return undefined;
   }
   return only;
+}
+
+/** For a command that needs no facts. Its own records must still outrank the earlier ones. */
+export async function emptyLedgerIn(home: string): Promise<Ledger> {
+  const positions = new Positions(home);
+  // The commands that rely on a record report its damage.
+  for (const run of await runsIn(home))
+    await readRun(home, run, async (journal) => noteRun(positions, momentsOf(journal))).catch(operatorError);
+  for (const folder of [home, sharedFolder(home)])
+    for (const path of await recordPaths(folder))
+      await readRecord(path).then(({ head }) => positions.noteRecord(head), operatorError);
+  return new Ledger(NO_PROJECT, positions);
 }
 
 export function ledgerIn(home: string, given: GivenMigration = {}): Promise<Ledger> {

@@ -10,7 +10,6 @@ export async function recordListedKeys(
   home: string,
   device: NamedDevice,
   listed: readonly KeyRecord[],
-  at: number,
 ): Promise<string | null> {
   // The ledger of a large migration takes long to read.
   const hasWorkingKey = listed.some((key) => key.class !== 'public' && usesIn(key.attributes).length > 0);
@@ -19,7 +18,7 @@ export async function recordListedKeys(
   const ledger = await ledgerIn(home);
   const keys = listed.filter((key) => worksAgain(key, ledger));
   if (keys.length === 0) return null;
-  await recordWorking(home, { device, keys, at });
+  await recordWorking(home, { device, keys, ...ledger.positions.next() });
   return workingAgainNote(device.name, keys);
 }
 

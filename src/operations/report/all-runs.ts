@@ -5,6 +5,7 @@
 
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { targetKeyOf } from '../../records/journal/journal.ts';
+import type { Moment } from '../../records/order/moment.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import { Exposures } from '../status/exposures.ts';
 import { isOtherSuccessor } from '../status/key-arrival.ts';
@@ -31,7 +32,7 @@ export class AllRuns {
   /** The rows of keys that have also arrived on another device with the same name. */
   readonly #rivals = new Map<string, MappedKey[]>();
   readonly #isMapping: boolean;
-  #rolledBackAt = 0;
+  readonly #rollbacks: Moment[] = [];
 
   /**
    * `isMapping`: collects only the old and new place of each key, and no states. With 100,000 keys, the states would
@@ -67,16 +68,14 @@ export class AllRuns {
       for (const [identity, key] of this.#mapped) this.#mapped.set(identity, withPresentName(key, renames));
 
     const devices = this.records.flatMap(({ plan }) => plan.devices);
-    for await (const key of copiesUnderOtherLabels(home, devices, { since: this.#rolledBackAt, renames })) {
+    for await (const key of copiesUnderOtherLabels(home, devices, { since: this.#rollbacks, renames })) {
       const hasRow = [key, ...underFormerNames(key, renames)].some((each) => this.#mapped.has(identityOf(each)));
       if (!hasRow) this.#mapped.set(identityOf(key), key);
     }
   }
 
   async #addMapped(record: RunRecord): Promise<void> {
-    if (record.isRollback)
-      for await (const { at } of record.items(['rolled-back']))
-        this.#rolledBackAt = Math.max(this.#rolledBackAt, at ?? 0);
+    if (record.counts.rolledBack !== undefined) this.#rollbacks.push(...record.moments.work);
     // Applications must not be pointed to the escrow device.
     if (isEscrow(record.plan)) return;
     for await (const key of mappedKeysOf(record)) {

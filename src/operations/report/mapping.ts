@@ -8,6 +8,8 @@
 import { compactLocator } from '../../primitives/keys/compact-record.ts';
 import { labelText } from '../../primitives/keys/key-record.ts';
 import { isAlreadyThere, type StoredItem } from '../../records/journal/journal.ts';
+import { plannedMoment } from '../../records/ledger/run-moments.ts';
+import type { Moment } from '../../records/order/moment.ts';
 import { maintainsMaterial } from '../../records/plans/work.ts';
 import { arrivalOf, type KeyArrival } from '../status/key-arrival.ts';
 import { outcomeOf, type RunRecord } from '../status/run-record.ts';
@@ -54,8 +56,8 @@ export interface MappedKey {
   readonly arrival: KeyArrival;
   /** True if the target had the key or its successor before the run. */
   readonly isFound: boolean;
-  /** When the key had this name, in milliseconds since the epoch. */
-  readonly at: number;
+  /** When the key had this name. */
+  readonly arrived: Moment;
 }
 
 export const mappingsOf = (record: RunRecord): Mappings => ({ runs: [record.run], keys: rowsOf(record) });
@@ -72,7 +74,7 @@ export async function* mappedKeysOf(record: RunRecord): AsyncIterable<MappedKey>
   }
 }
 
-function mappedKeyOf({ plan, textsOf, startedAt }: RunRecord, stored: StoredItem): MappedKey | null {
+function mappedKeyOf({ plan, textsOf }: RunRecord, stored: StoredItem): MappedKey | null {
   const { source, index } = stored.item;
   const arrival = arrivalOf(stored, plan);
   if (source.kind !== 'key' || arrival === null) return null;
@@ -106,7 +108,7 @@ function mappedKeyOf({ plan, textsOf, startedAt }: RunRecord, stored: StoredItem
     old: { device, locator: compactLocator(locator) },
     arrival: { device: arrival.device, locator: compactLocator(arrival.locator), sameKey: arrival.sameKey },
     isFound: isAlreadyThere(stored),
-    at: startedAt,
+    arrived: plannedMoment(plan),
   };
 }
 

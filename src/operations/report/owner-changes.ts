@@ -1,8 +1,10 @@
 /** The part of the page of a migration that tells the owner of each application what to change. */
+
 import { count, keys } from '../../primitives/encoding/quantities.ts';
 import { compareNames } from '../../primitives/encoding/wording.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
+import { plannedMoment } from '../../records/ledger/run-moments.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import { arrivalOf, type SameKey } from '../status/key-arrival.ts';
 import type { Overview } from '../status/overview.ts';
@@ -52,7 +54,13 @@ function changesIn(items: readonly LatestItem[], { places }: Overview): readonly
     if (source.kind !== 'key' || isEscrow(plan) || !leavesKeys(plan)) continue;
     const arrival = arrivalOf(stored, plan);
     if (arrival === null || unusable.has(locatorName(source.record.locator))) continue;
-    changes.push({ item, isReplaced: arrival.sameKey === 'no', old: source.record, arrival, at: stored.at ?? 0 });
+    changes.push({
+      item,
+      isReplaced: arrival.sameKey === 'no',
+      old: source.record,
+      arrival,
+      arrived: plannedMoment(plan),
+    });
   }
   return changes;
 }

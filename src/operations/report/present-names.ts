@@ -2,11 +2,13 @@
  * Brings the mapping up to date with what checks have seen since the runs. People rename copies, and other tools make
  * copies under names of their own. An application needs the name of today.
  */
+
 import { type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 import { Renames } from '../../primitives/keys/renames.ts';
 import { isCleared } from '../../records/ledger/findings.ts';
 import { type RecordHead, readRecord, recordPaths } from '../../records/ledger/records.ts';
 import { readRenames } from '../../records/ledger/rename-records.ts';
+import { byRank, type Moment, outranks, rankOf } from '../../records/order/moment.ts';
 import type { PlanDevice } from '../../records/plans/model.ts';
 import type { Checks } from './checked-places.ts';
 import { MAPPING_COLUMNS, type MappedKey } from './mapping.ts';
@@ -23,14 +25,14 @@ export async function renamesIn(home: string): Promise<Renames> {
 export async function checksIn(home: string): Promise<Checks> {
   const heads: RecordHead[] = [];
   for (const path of await recordPaths(home, ['check'])) heads.push((await readRecord(path)).head);
-  return new Map(heads.sort((a, b) => a.at - b.at).map((head) => [head.device.serial, head]));
+  return new Map(heads.sort(byRank).map((head) => [head.device.serial, head]));
 }
 
 const textOf = (label: string): string => labelText(label) ?? label;
 
 export function withPresentName(key: MappedKey, renames: Renames): MappedKey {
   const { device, locator } = key.arrival;
-  const present = renames.presentName(locator, key.at);
+  const present = renames.presentName(locator, rankOf(key.arrived));
   if (locatorName(present) === locatorName(locator)) return key;
   return {
     ...key,
@@ -49,16 +51,16 @@ const EMPTY_ROW = Object.fromEntries(MAPPING_COLUMNS.map((name) => [name, ''])) 
 export async function* copiesUnderOtherLabels(
   home: string,
   devices: readonly PlanDevice[],
-  { since, renames }: { readonly since: number; readonly renames: Renames },
+  { since, renames }: { readonly since: readonly Moment[]; readonly renames: Renames },
 ): AsyncIterable<MappedKey> {
   const deviceOf = ({ serial }: Locator): PlanDevice | undefined => devices.find((each) => each.serial === serial);
   // See ledger/found-copies.ts for the copies in refusals.
   for (const path of await recordPaths(home, ['check', 'refusal'])) {
     const { head, lines } = await readRecord(path);
-    if (head.kind === 'check' && head.at < since) continue;
+    if (head.kind === 'check' && since.some((rollback) => outranks(rollback, head))) continue;
     for await (const line of lines()) {
       if (!('key' in line) || line.result?.copy === undefined || !isCleared(line.result)) continue;
-      const [{ locator }, copy] = [line.key, renames.presentName(line.result.copy, head.at)];
+      const [{ locator }, copy] = [line.key, renames.presentName(line.result.copy, rankOf(head))];
       if (copy.label === locator.label) continue;
       const names = {
         ...EMPTY_ROW,
@@ -68,7 +70,7 @@ export async function* copiesUnderOtherLabels(
         ...{ new_id: copy.id, new_label: textOf(copy.label), new_type: copy.type },
       };
       const arrival = { device: deviceOf(copy), locator: copy, sameKey: 'yes' } as const;
-      yield { names, old: { device: deviceOf(locator), locator }, arrival, isFound: true, at: head.at };
+      yield { names, old: { device: deviceOf(locator), locator }, arrival, isFound: true, arrived: head };
     }
   }
 }

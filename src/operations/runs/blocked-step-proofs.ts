@@ -2,6 +2,7 @@
  * Some devices switch keys off only with the vendor's tool. The plan of a retirement step blocks those keys, and is the
  * last occasion on which an EC key can prove its public key. This file records these proofs.
  */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { materialOf } from '../../device/proof/material.ts';
@@ -9,6 +10,7 @@ import { needsPairProof, ownershipOf, provingUses } from '../../device/proof/own
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import { recordPairProofs } from '../../records/ledger/pair-proofs.ts';
+import { plannedMoment } from '../../records/ledger/run-moments.ts';
 import { factLines } from '../../records/plans/facts.ts';
 import type { Plan } from '../../records/plans/model.ts';
 
@@ -38,7 +40,7 @@ export async function recordProofsOfBlocked(
   const answers = await inParallel(keys, keysAtOnce([bound]), isProven);
   const device = { name: bound.settings.name, adapter: bound.description.adapter, serial: bound.description.serial };
   await recordPairProofs(
-    { home, device, at: Date.parse(head.createdAt), salt: head.salt },
+    { home, device, ...plannedMoment(head), salt: head.salt },
     keys.filter((_, at) => answers[at]),
   );
 }

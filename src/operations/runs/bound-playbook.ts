@@ -26,7 +26,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../../records/journal/device-claims.ts';
-import { Ledger } from '../../records/ledger/ledger.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 import { hasRenames } from '../../records/ledger/rename-records.ts';
 import { pinnedDocument } from '../../records/plans/digest.ts';
 import type { KeyList } from '../../records/plans/key-list.ts';
@@ -42,7 +42,7 @@ import { rolesOfEarlierRuns, rolesOfMigration } from '../project/earlier-roles.t
 import { filesNamedIn, loadFileJob } from '../project/file-job.ts';
 import { hasRetiredKeys } from '../project/key-history.ts';
 import { adapterNames, adaptersNamed, type DevicesSource, readDevices } from '../project/read-devices.ts';
-import { ledgerIn } from '../project/read-ledger.ts';
+import { emptyLedgerIn, ledgerIn } from '../project/read-ledger.ts';
 import { adapterOf, namesJob } from '../project/registry.ts';
 
 export interface BoundPlaybook {
@@ -178,7 +178,8 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     needsLedger(general) ||
     (await hasRenamedKeys()) ||
     (await hasRetiredKeys(options.home));
-  const ledger = bind.ledger ?? ((await isAsking()) ? await ledgerIn(options.home, options) : new Ledger());
+  const ledger =
+    bind.ledger ?? (await ((await isAsking()) ? ledgerIn(options.home, options) : emptyLedgerIn(options.home)));
   const earlier =
     plan === undefined
       ? {

@@ -6,6 +6,7 @@
 import { viewOf } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { writeRecord } from '../../records/ledger/records.ts';
+import { plannedMoment } from '../../records/ledger/run-moments.ts';
 import { recordWorking, worksAgain } from '../../records/ledger/working-again.ts';
 import type { Plan } from '../../records/plans/model.ts';
 
@@ -20,7 +21,7 @@ export async function recordWorkingKeys(home: string, plan: Plan, ledger: Ledger
     source.kind === 'key' && worksAgain(source.record, ledger) ? source.record : [],
   );
   const device = plan.head.devices.find(({ serial }) => serial === keys[0]?.locator.serial);
-  if (device !== undefined) await recordWorking(home, { device, keys, at: Date.parse(plan.head.createdAt) });
+  if (device !== undefined) await recordWorking(home, { device, keys, ...plannedMoment(plan.head) });
 }
 
 async function recordLostCopies(home: string, { head, items }: Plan): Promise<void> {
@@ -32,9 +33,5 @@ async function recordLostCopies(home: string, { head, items }: Plan): Promise<vo
   if (device === undefined) return;
   const others = devices.filter(({ serial }) => serial !== device.serial);
   const size = { isComplete: false, total: lines.length };
-  await writeRecord(
-    home,
-    { kind: 'refusal', at: Date.parse(head.createdAt), device, others, salt: '', ...size },
-    lines,
-  );
+  await writeRecord(home, { kind: 'refusal', ...plannedMoment(head), device, others, salt: '', ...size }, lines);
 }

@@ -5,7 +5,7 @@ import { ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { viewOf } from '../../records/ledger/entry.ts';
 import { recordFirstReading } from '../../records/ledger/first-reading.ts';
-import { type RecordLine, writeRecord } from '../../records/ledger/records.ts';
+import { type RecordLine, workedField, writeRecord } from '../../records/ledger/records.ts';
 import { statementIn } from '../../records/ledger/run-facts.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import { withRetry } from '../../workflows/calls/retry.ts';
@@ -31,7 +31,7 @@ export async function takeInventory(
       yield {
         key,
         isCertified: certificates.chainsOf(record.locator).length > 0,
-        workedAt: ledger.find(record)?.workedAt,
+        ...workedField(ledger.find(record)),
       };
     }
     for (const { owners: _owners, ...other } of lone) yield { other };
@@ -41,7 +41,11 @@ export async function takeInventory(
     if (statement !== undefined) await recordFirstReading(home, { serial, statement }, keys);
   const device = { name: source.settings.name, adapter, serial };
   const size = { isComplete: isWholeList(objects), total: keys.length + lone.length };
-  await writeRecord(home, { kind: 'inventory', at: Date.now(), device, others: [], salt: '', ...size }, lines());
+  await writeRecord(
+    home,
+    { kind: 'inventory', ...ledger.positions.next(), device, others: [], salt: '', ...size },
+    lines(),
+  );
 }
 
 /** Returns null if the device does not list them, or fails. The overview says so, and the run need not fail for it. */

@@ -12,6 +12,7 @@ import { currentApprovals, isUnsigned } from '../../records/approvals/state.ts';
 import type { Opener } from '../../records/ledger/folders.ts';
 import { type Ledger, manifestsIn, type ReadDevice } from '../../records/ledger/ledger.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { outranks } from '../../records/order/moment.ts';
 import { migrationOf } from '../../records/plans/model.ts';
 import { type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
@@ -165,12 +166,12 @@ function unseenObjects({ device, by, listed }: ReadDevice, { objects }: Places):
 }
 
 /** A plan that has looked for such a key in vain ends the concern, because the vendor's tool leaves no record. */
-function leftWrappingKeys({ run, wrappingKeys, startedAt }: RunRecord, known: KnownRuns): readonly Concern[] {
+function leftWrappingKeys({ run, wrappingKeys, moments }: RunRecord, known: KnownRuns): readonly Concern[] {
   const labelOf = ({ label }: Locator): string => labelText(label) ?? label;
   const isAbsent = (key: Locator): boolean =>
-    known.records.some(({ plan: { inventory, inputs, createdAt } }) => {
+    known.records.some(({ plan: { inventory, inputs }, moments: { planned } }) => {
       const isAboutKey = inventory?.serial === key.serial && inputs.label === labelOf(key) && inputs.id === key.id;
-      return isAboutKey && inventory.lacksNamedKey && Date.parse(createdAt) > startedAt;
+      return isAboutKey && inventory.lacksNamedKey && outranks(planned, moments.started);
     });
   const existing = wrappingKeys.filter((key) => !known.ledger.find(key)?.destroyed && !isAbsent(key.locator));
   return [...groupBy(existing, ({ device }) => device)].map(([device, all]) => {

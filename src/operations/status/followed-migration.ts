@@ -1,4 +1,5 @@
 /** Chooses the migration that a screen is about, and collects what its open work depends on. */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { canReencryptFiles, type DeviceKind } from '../../device/migration-abilities.ts';
@@ -7,6 +8,7 @@ import type { Choices, CurrentMigration } from '../../records/ledger/current-mig
 import type { Ledger, ReadDevice } from '../../records/ledger/ledger.ts';
 import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import { runsBeforeReturn } from '../../records/ledger/way-back.ts';
+import { rankOf } from '../../records/order/moment.ts';
 
 /** The adapter is the empty text until a run or a check has read the device. */
 type Device = DeviceKind & { readonly name: string };
@@ -63,7 +65,8 @@ function namedMigrations({ migrations }: Ledger, { name, file }: MigrationName):
   return migrations.filter((each) => resolve(each.file) === resolve(file));
 }
 
-const lastReadOf = ({ listed, counted }: ReadDevice): number => Math.max(listed?.at ?? 0, counted?.at ?? 0);
+const lastReadOf = ({ listed, counted }: ReadDevice): number =>
+  Math.max(0, ...[listed ?? [], counted ?? []].flat().map(rankOf));
 
 /** The name can stand for another device in another folder, or before a mistake in the devices file was corrected. */
 function oldDeviceOf(ledger: Ledger, current: CurrentMigration, serial: string | undefined): ReadDevice | undefined {

@@ -13,8 +13,9 @@ import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
-import { isInFuture, type KeyEntry } from '../../records/ledger/entry.ts';
+import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import { isAtLeast } from '../../records/order/moment.ts';
 import { areNumbered, namedKey } from '../../records/plans/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
 import { migrationOf, stageOf } from '../../records/plans/model.ts';
@@ -35,7 +36,7 @@ import {
 import { lastWorkOf, type RunRecord, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
-import { isEditedSince } from './verdicts.ts';
+import { isEditedSince, runsAfter } from './verdicts.ts';
 import { isLeftAlone, isRetiredByStatement } from './working-keys.ts';
 
 export const USUAL_KEY = 'operator.pem';
@@ -232,13 +233,9 @@ function retirement({ known: { ledger }, migration, settled }: Situation): NextC
   return { command: `retire --step 3${canSkip ? ' --skip-wait' : ''}`, before, step: 3 };
 }
 
-/** Leaves out dates in the future, because no command could catch up with them. The evidence names such runs. */
-const lastWorkIn = (records: readonly RunRecord[]): number =>
-  records.map(lastWorkOf).reduce((last, at) => (isInFuture(at) ? last : Math.max(last, at)), 0);
-
 function lastCheck({ known: { ledger, records }, migration: { old }, settled }: Situation): NextCommand | undefined {
   const check = old && ledger.checks.get(old.device.serial);
-  if (check === undefined || isEditedSince(check, ledger) || lastWorkIn(records) > check.at)
+  if (check === undefined || isEditedSince(check, ledger) || runsAfter(check, records).length > 0)
     return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
   if (check.open + ledger.unreadable.length + ledger.unknownRecords.length > 0)
     return { command: 'migrate', before: [] };
@@ -249,7 +246,8 @@ function lastCheck({ known: { ledger, records }, migration: { old }, settled }: 
 function evidence({ known, migration: { file, from, choices }, settled }: Situation): NextCommand {
   const inFolder = (name: string): string => relative('.', resolve(dirname(file), name));
   const [key, usual] = [inFolder(USUAL_KEY), inFolder(USUAL_EVIDENCE)];
-  const lastWork = lastWorkIn(known.records);
+  // Only its date tells how new a file is, and no file can catch up with a date in the future.
+  const lastWork = Math.max(0, ...known.records.map(lastWorkOf).filter((at) => at <= Date.now()));
   const signedAt = statSync(join(usual, 'SHA256SUMS.sig'), { throwIfNoEntry: false })?.mtimeMs ?? -1;
   if (signedAt > lastWork && existsSync(join(usual, 'overview.json'))) return { command: null, before: [] };
   const before: string[] = [];
@@ -296,7 +294,7 @@ function verification({ records, ledger }: KnownRuns, { keys }: Places): string 
   const runs = new Set<string>();
   for (const { place, entry } of keys) {
     const arrival = place === 'moved' ? entry.arrival : undefined;
-    const isChecked = (ledger.checks.get(entry.locator.serial)?.at ?? 0) >= (arrival?.at ?? 0);
+    const isChecked = isAtLeast(ledger.checks.get(entry.locator.serial), arrival);
     if (arrival?.by.run && !isChecked && !compared.has(arrival.by.run)) runs.add(arrival.by.run);
   }
   const [run, ...others] = runs;

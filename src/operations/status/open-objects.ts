@@ -2,21 +2,16 @@
  * Lists the objects for which the old device is still needed. A check, the ledger and a survey know different things
  * about them, and this file gives all three one form.
  */
+
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import { type Locator, shownName } from '../../primitives/keys/key-record.ts';
 import { shownObject } from '../../primitives/keys/other-object.ts';
-import {
-  isInFuture,
-  isOff,
-  type KeyEntry,
-  type KeyView,
-  type ObjectEntry,
-  type Objection,
-} from '../../records/ledger/entry.ts';
+import { isOff, type KeyEntry, type KeyView, type ObjectEntry, type Objection } from '../../records/ledger/entry.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import type { CheckResult, ListedObject } from '../../records/ledger/records.ts';
+import { isAtLeast, outranks } from '../../records/order/moment.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { awaitsConversion, type FollowedMigration } from './followed-migration.ts';
 import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts';
@@ -112,8 +107,8 @@ export function settledKeys(ledger: Ledger, places: Places, migration: FollowedM
  * True if the last check has not seen the key, because somebody has deleted it or because only another login sees it.
  * This only chooses the next command, and lets no key go.
  */
-export const isUnseen = ({ locator, seenAt }: KeyEntry, { checks }: Ledger): boolean =>
-  seenAt < (checks.get(locator.serial)?.at ?? Number.NEGATIVE_INFINITY);
+export const isUnseen = ({ locator, seen }: KeyEntry, { checks }: Ledger): boolean =>
+  outranks(checks.get(locator.serial), seen);
 
 /** False if the key is left behind, or if the list of keys does not name it. `retire` never takes such a key. */
 export const isChosen = (entry: KeyEntry, { choices }: FollowedMigration): boolean =>
@@ -145,10 +140,8 @@ function isCleared({ entry, place, arrival }: PlacedKey, ledger: Ledger): boolea
   const isFinished = FINISHED.includes(place) || isUnseen(entry, ledger);
   if (arrival === null || !isFinished || isObjected) return false;
   if (ledger.awaitsAdoption(entry)) return false;
-  const checkedAt = ledger.checks.get(entry.locator.serial)?.at ?? -1;
-  const arrivedAt = entry.arrival?.at ?? entry.receipt?.at ?? 0;
-  // No check can be newer than a date in the future. The retirement compares the key again in any case.
-  return (isInFuture(arrivedAt) ? 0 : arrivedAt) <= checkedAt;
+  const check = ledger.checks.get(entry.locator.serial);
+  return check !== undefined && isAtLeast(check, entry.arrival ?? entry.receipt);
 }
 
 function unsettledKey(key: PlacedKey, ledger: Ledger): OpenObject {

@@ -6,6 +6,7 @@
 import { WAITING_DAYS } from '../../gate/waiting-time.ts';
 import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import { outranks } from '../../records/order/moment.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
 import { type FollowedMigration, findMigration, usedMigration } from './followed-migration.ts';
@@ -123,7 +124,7 @@ function keySentences(
   const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
   const halfRetired = existing.filter((entry) => stepsInForce(entry) === 1 && !entry.isStatedUnused).length;
   const stated = existing.filter(({ isStatedUnused }) => isStatedUnused);
-  const unseen = stated.filter(({ locator, seenAt }) => seenAt < (ledger.devices.get(locator.serial)?.listed?.at ?? 0));
+  const unseen = stated.filter(({ locator, seen }) => outranks(ledger.devices.get(locator.serial)?.listed, seen));
   const unused = existing.filter((entry) => stepsInForce(entry) === 2);
   // A key has only one place, but it can wait for its certificate and for its verifiers.
   const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
@@ -201,7 +202,7 @@ function knowledgeOf(ledger: Ledger): readonly string[] {
       const edited = isEditedSince(check, ledger) ? [editedSentence(name)] : [];
       return [foundSentence(check, name), ...edited, ...check.notes, only];
     });
-  return ledger.knownAt === 0
+  return ledger.newest === undefined
     ? checks
-    : [`These facts come from keyferry's records, which end at ${time(ledger.knownAt)}.`, ...checks];
+    : [`These facts come from keyferry's records, which end at ${time(ledger.newest.at)}.`, ...checks];
 }

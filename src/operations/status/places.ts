@@ -9,6 +9,7 @@ import type { Outcome } from '../../records/ledger/facts.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Ledger, ReadDevice } from '../../records/ledger/ledger.ts';
 import { objectName } from '../../records/ledger/record-facts.ts';
+import { byRank, isAtLeast, outranks } from '../../records/order/moment.ts';
 import { stepsInForce } from './retirement.ts';
 
 /** `style` is for the bar on a page. On a terminal, `symbol` makes its parts differ without colours too. */
@@ -56,19 +57,17 @@ export function placesIn(ledger: Ledger): Places {
   const named = new Map<string, number>();
   const keys: PlacedKey[] = [];
   for (const entry of ledger.keys()) {
-    const { locator, destroyed, seenAt } = entry;
+    const { locator, destroyed, seen } = entry;
     const device = old.get(locator.serial);
     if (device === undefined) {
       if (destroyed !== undefined && ledger.isCounted(locator)) keys.push(placed(entry, ledger));
       continue;
     }
     const wasCounted =
-      locator.class !== 'public' &&
-      !entry.isLogin &&
-      (destroyed === undefined || destroyed.at > (device.counted?.at ?? 0));
+      locator.class !== 'public' && !entry.isLogin && (destroyed === undefined || outranks(destroyed, device.counted));
     if (wasCounted) named.set(locator.serial, (named.get(locator.serial) ?? 0) + 1);
     // Somebody has deleted the key, and no fact makes it part of the migration.
-    const isGone = seenAt < (device.listed?.at ?? 0) && destroyed === undefined && entry.arrivals.length === 0;
+    const isGone = outranks(device.listed, seen) && destroyed === undefined && entry.arrivals.length === 0;
     if (!isGone && !entry.isLogin && ledger.isCounted(locator)) keys.push(placed(entry, ledger));
   }
   // A key stays destroyed when an application creates another key with its name.
@@ -87,23 +86,21 @@ export function placesIn(ledger: Ledger): Places {
   const unnamed = [...old.values()].flatMap((device) => {
     const { counted, listed } = device;
     const count =
-      counted === undefined || (listed?.at ?? 0) >= counted.at
-        ? 0
-        : counted.keys - (named.get(device.device.serial) ?? 0);
+      counted === undefined || isAtLeast(listed, counted) ? 0 : counted.keys - (named.get(device.device.serial) ?? 0);
     return count > 0 ? [{ device, count }] : [];
   });
   return { keys, objects, unnamed };
 }
 
 /** The newer one of a run and a check counts. */
-function isCopied({ serial, object, copy, checkedAt = 0 }: ObjectEntry, { objectCopies }: Ledger): boolean {
+function isCopied({ serial, object, copy, checked }: ObjectEntry, { objectCopies }: Ledger): boolean {
   const run = objectCopies.get(objectName(serial, object));
-  return run !== undefined && run.at > checkedAt ? run.holds : copy !== undefined;
+  return run !== undefined && outranks(run, checked) ? run.holds : copy !== undefined;
 }
 
 /** How the newest run has ended for the key. */
 export const outcomeOf = ({ outcomes }: KeyEntry): Outcome | undefined =>
-  outcomes.find(({ state }) => state === 'failed') ?? outcomes.toSorted((a, b) => b.at - a.at)[0];
+  outcomes.find(({ state }) => state === 'failed') ?? outcomes.toSorted((a, b) => byRank(b, a))[0];
 
 function placed(entry: KeyEntry, ledger: Ledger): PlacedKey {
   const kind = entry.arrival?.kind ?? (hasArrivedByFolder(entry, ledger) ? 'copy' : undefined);
@@ -117,7 +114,7 @@ function hasArrivedByFolder({ receipt, packings, locator }: KeyEntry, ledger: Le
   if (receipt !== undefined && ledger.folders.get(locator.serial) === undefined) return true;
   return packings.some((packing) => {
     const unpacked = packing.state === 'holds' ? ledger.find({ locator: packing.locator })?.arrival : undefined;
-    return unpacked !== undefined && unpacked.at >= packing.at && unpacked.locator.serial !== locator.serial;
+    return unpacked !== undefined && isAtLeast(unpacked, packing) && unpacked.locator.serial !== locator.serial;
   });
 }
 

@@ -5,12 +5,13 @@ import { DECRYPTING, ENCRYPTING, type Usage } from '../../primitives/keys/key-re
 import { isOff, type KeyEntry, type KeyView } from '../../records/ledger/entry.ts';
 import type { SwitchOff } from '../../records/ledger/facts.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { isAtLeast, outranks } from '../../records/order/moment.ts';
 
 export type RetirementStep = 1 | 2 | 3;
 
 /** Goes by the ledger alone. */
 export function nextStepOf(entry: KeyEntry): RetirementStep {
-  const isUnseen = entry.seenAt === Number.NEGATIVE_INFINITY && !entry.isSwitchedOff;
+  const isUnseen = entry.seen === undefined && !entry.isSwitchedOff;
   return isUnseen ? 1 : nextStepOfSeen({ locator: entry.locator, uses: usesNow(entry) }, entry);
 }
 
@@ -25,7 +26,7 @@ export function nextStepOfSeen(
   // A private key that decrypts has a public key that encrypts, and only step 1 looks at that key.
   const hasEncryptingHalf = locator.class === 'private' && (uses.includes('decrypt') || uses.includes('unwrap'));
   if (encrypts(uses) || (hasEncryptingHalf && (!entry?.isSwitchedOff || hasLeftPublicKeyOn(entry)))) return 1;
-  return uses.length > 0 || entry === undefined || outOfService(entry) === undefined ? 2 : 3;
+  return uses.length === 0 && isWaiting(entry) ? 3 : 2;
 }
 
 /**
@@ -36,8 +37,10 @@ export function stepsInForce(entry: KeyEntry): 0 | 1 | 2 {
   if (!entry.isSwitchedOff) return 0;
   const uses = usesNow(entry);
   if (encrypts(uses) || (uses.length > 0 && hasLeftPublicKeyOn(entry))) return 0;
-  return uses.length === 0 && outOfService(entry) !== undefined ? 2 : 1;
+  return uses.length === 0 && isWaiting(entry) ? 2 : 1;
 }
+
+const isWaiting = (entry: KeyEntry | undefined): boolean => outOfService(entry)?.isMisdated === false;
 
 export const encrypts = (uses: readonly Usage[]): boolean => uses.some((use) => ENCRYPTING.includes(use));
 
@@ -48,9 +51,9 @@ export function hasLeftPublicKeyOn({ publicKeys = [], missedPublicKeys = [] }: K
 }
 
 /** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
-function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): readonly Usage[] {
+function usesNow({ encryption, decryption, uses, lastUses, seen }: KeyEntry): readonly Usage[] {
   const among = (group: readonly Usage[], step: SwitchOff | undefined): readonly Usage[] => {
-    const isNewer = step !== undefined && step.at >= seenAt;
+    const isNewer = step !== undefined && (isOff(step) ? isAtLeast(step, seen) : !outranks(seen, step));
     if (isNewer && isOff(step)) return [];
     return (isNewer ? uses : lastUses).filter((use) => group.includes(use));
   };
@@ -64,8 +67,8 @@ function usesNow({ encryption, decryption, uses, lastUses, seenAt }: KeyEntry): 
 export function endOfWaitingTime(keys: Iterable<KeyEntry>, days: number | undefined): number | undefined {
   let since: number | undefined;
   for (const key of keys) {
-    const isWaiting = key.destroyed === undefined && (key.isStatedUnused || stepsInForce(key) === 2);
-    const at = isWaiting ? outOfService(key)?.at : undefined;
+    const isRetired = key.destroyed === undefined && (key.isStatedUnused || stepsInForce(key) === 2);
+    const at = isRetired ? outOfService(key)?.at : undefined;
     if (at !== undefined) since = Math.max(since ?? at, at);
   }
   return since === undefined || days === undefined ? undefined : since + days * DAY_MS;

@@ -26,6 +26,8 @@ import {
 import type { Ownership } from '../../records/journal/owned-run.ts';
 import { clockError } from '../../records/journal/shared-work.ts';
 import { countOnTheirWay } from '../../records/ledger/begun-items.ts';
+import { momentsOf, type RunMoments } from '../../records/ledger/run-moments.ts';
+import { isAtLeast, type Moment } from '../../records/order/moment.ts';
 import { HELD, type LeftoverCause } from '../../records/plans/causes.ts';
 import type { PlanDevice, PlanHead } from '../../records/plans/model.ts';
 import { nounOf, workOf } from '../../records/plans/work.ts';
@@ -102,6 +104,7 @@ export interface RunRecord {
   readonly plan: PlanHead;
   /** Milliseconds since the epoch. */
   readonly startedAt: number;
+  readonly moments: RunMoments;
   /** True if a process is working on the run now. */
   readonly isOwned: boolean;
   /**
@@ -270,6 +273,7 @@ export function readRunRecord(journal: Journal, ownership: Ownership): RunRecord
     held: isOver(state) || isRollback ? [] : heldObjects(journal, state, generation),
     plan,
     startedAt: startedAt ?? 0,
+    moments: momentsOf(journal),
     isOwned,
     version: head.version,
     sessions,
@@ -439,12 +443,10 @@ function heldObjects(journal: Journal, state: string, generation: number): Recor
   return [...held.values()];
 }
 
-/**
- * Returns when the run last worked, in milliseconds since the epoch. A retry or a rollback continues an old run.
- * `verify` counts only if it has found a fault.
- */
-export function lastWorkOf(record: RunRecord): number {
-  const times = [...record.sessions, ...record.helpers].map(({ startedAt, endedAt }) => endedAt ?? startedAt);
-  const faults = verificationsOf(record).flatMap((verified) => (verified.hasPassed ? [] : verified.at));
-  return Math.max(record.startedAt, ...times, ...faults);
-}
+/** Returns the latest date of the run's work. A retry or a rollback continues an old run. */
+export const lastWorkOf = ({ moments: { started, work } }: RunRecord): number =>
+  Math.max(started.at, ...work.map(({ at }) => at));
+
+/** False if the run has done work that the writer of this record had not read. */
+export const isKnownTo = (record: Moment, { moments }: RunRecord): boolean =>
+  moments.work.every((work) => isAtLeast(record, work));

@@ -13,6 +13,7 @@ import type { Locator } from '../../primitives/keys/key-record.ts';
 import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { isAtLeast } from '../../records/order/moment.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { migrationOf, stageOf } from '../../records/plans/model.ts';
 import type { FollowedMigration } from './followed-migration.ts';
@@ -79,7 +80,7 @@ function beforeDestruction(
   const waiting = records.find(
     ({ isOver, plan }) => !isOver && migrationOf(plan) === migration.name && stageOf(plan) === 'retire-3',
   );
-  if (waiting === undefined || check === undefined || check.open === 0 || check.at < waiting.startedAt)
+  if (waiting === undefined || check === undefined || check.open === 0 || !isAtLeast(check, waiting.moments.started))
     return undefined;
   const wave = wavesOfRuns?.get(waiting.run)?.toLowerCase();
   const settled = new Set(toRetire);

@@ -1,11 +1,11 @@
 /** Says for each old device what its last recorded check has found, and whether that result still counts. */
 
 import { count, dayOf, quantity, time } from '../../primitives/encoding/quantities.ts';
-import { isInFuture } from '../../records/ledger/entry.ts';
 import type { NamedDevice } from '../../records/ledger/facts.ts';
 import type { CheckSummary, Ledger } from '../../records/ledger/ledger.ts';
+import { MAX_CLOCK_SKEW_MS } from '../../records/order/moment.ts';
 import type { KnownRuns } from './known-runs.ts';
-import { lastWorkOf, type RunRecord } from './run-record.ts';
+import { isKnownTo, lastWorkOf, type RunRecord } from './run-record.ts';
 
 export interface DeviceVerdict {
   /** The name of the old device; see `distinctName`. */
@@ -47,16 +47,16 @@ export const editedSentence = (device: string): string =>
 export const doubtsAboutOthers = ({ others }: Ledger): readonly string[] =>
   others?.problem === undefined ? [] : [`${others.problem.message} ${others.problem.hint}`];
 
-export const runsAfter = ({ at }: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
-  records.flatMap((record) => (lastWorkOf(record) > at ? record.run : []));
+export const runsAfter = (check: CheckSummary, records: readonly RunRecord[]): readonly string[] =>
+  records.flatMap((record) => (isKnownTo(check, record) ? [] : record.run));
 
-/** No new check can be newer than such a run, so people must learn why every check counts as outdated. */
+/** The order of the records does not depend on such a date, but readers of the evidence will wonder about it. */
 export const futureSentences = (records: readonly RunRecord[]): readonly string[] =>
   records
-    .filter((record) => isInFuture(lastWorkOf(record)))
+    .filter((record) => lastWorkOf(record) > Date.now() + MAX_CLOCK_SKEW_MS)
     .map(
       (record) =>
-        `Run ${record.run} is dated ${dayOf(lastWorkOf(record))}, which is in the future, so a clock was or is wrong. Until that day, the records cannot show that a check is newer than this run.`,
+        `Run ${record.run} is dated ${dayOf(lastWorkOf(record))}, which is in the future, so a clock was or is wrong.`,
     );
 
 export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): readonly DeviceVerdict[] {

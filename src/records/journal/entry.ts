@@ -2,11 +2,13 @@
  * Defines what a journal can record: one kind of entry for each thing that happens in a run. Journals of all versions
  * have to stay readable, so a field that is missing in older ones is optional.
  */
+
 import type { Expectation, Outputs } from '../../device/adapter.ts';
 import type { ErrorRecord } from '../../primitives/errors/keyferry-error.ts';
 import type { AttributeChange, AttributeValue } from '../../primitives/keys/attribute-change.ts';
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
+import type { Position } from '../order/moment.ts';
 import type { LeftoverCause } from '../plans/causes.ts';
 
 export type EntryScope = 'prepare' | 'canary' | 'each' | 'after-each' | 'undo' | 'finally';
@@ -51,6 +53,8 @@ export type Entry =
        * the database.
        */
       readonly clockAheadMs?: number;
+      /** The position of this session. Absent in journals of releases up to 0.7.0. */
+      readonly position?: Position;
     }
   | {
       readonly kind: 'owner';
@@ -144,8 +148,17 @@ export type Entry =
       readonly error: ErrorRecord | null;
       /** Set if the key had arrived on the target, and `keyferry verify` later found it missing or different. */
       readonly wasMigrated?: true;
+      /** Set by `keyferry verify`, which writes outside the sessions of the run. */
+      readonly position?: Position | undefined;
     }
-  | { readonly kind: 'check'; readonly name: string; readonly result: 'passed' | 'failed'; readonly detail: unknown }
+  | {
+      readonly kind: 'check';
+      readonly name: string;
+      readonly result: 'passed' | 'failed';
+      readonly detail: unknown;
+      /** Set by `keyferry verify`. */
+      readonly position?: Position | undefined;
+    }
   /** `reason` is null if a later attempt deleted the object. */
   | {
       readonly kind: 'leftover';

@@ -6,6 +6,7 @@
 
 import type { ErrorRecord } from '../../primitives/errors/keyferry-error.ts';
 import { isKeyRef, type KeyRef } from '../../primitives/keys/key-record.ts';
+import type { Position } from '../order/moment.ts';
 import { readReason } from '../plans/causes.ts';
 import type { PlanItem } from '../plans/model.ts';
 import type { Entry, EntryScope, ItemState, Verification } from './entry.ts';
@@ -28,6 +29,10 @@ export interface StoredItem {
   readonly error: ErrorRecord | null;
   /** When the item got its state, in milliseconds since the epoch. Null if the state is still the one from the plan. */
   readonly at: number | null;
+  /** The number of the entry that has set the state. */
+  readonly seq?: number;
+  /** See the entry `item`. */
+  readonly position?: Position;
   /** True if the key had arrived on the target, and `keyferry verify` later found it missing or different. */
   readonly wasMigrated: boolean;
   /** True if `keyferry retry` made the item pending again. */

@@ -4,6 +4,7 @@ import { compactLocator, onlyCopy } from '../../primitives/keys/compact-record.t
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, type Locator, locatorName, renamed } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import { type Moment, momentOf } from '../order/moment.ts';
 import { listedHashIn } from '../plans/key-list.ts';
 import type { PlanDevice, PlanStepLine } from '../plans/model.ts';
 import type { Arrival } from './facts.ts';
@@ -18,7 +19,7 @@ export interface ArrivalRun {
   /** The steps that give material to a key service. */
   readonly serviceLines: readonly PlanStepLine[];
   readonly run: { readonly run: string; readonly isOver: boolean };
-  readonly plannedAt: number;
+  readonly planned: Moment;
   /** True if a successor may have been generated for this item. */
   readonly mayHaveGenerated: boolean;
   readonly alias: string | undefined;
@@ -52,10 +53,10 @@ export function addArrival(ledger: Ledger, item: KeyItem, run: ArrivalRun): Arri
 /** The plan has looked for a copy, and has found none that is complete. */
 function noteMissingCopies({ entry, stored, record, ending }: KeyItem, run: ArrivalRun): void {
   const couldFind = record.locator.fingerprint !== null || run.kind === 'successor';
-  if (stored.item.action === 'move' && ending !== 'found' && couldFind) entry.lose(run.targets, run.plannedAt);
+  if (stored.item.action === 'move' && ending !== 'found' && couldFind) entry.lose(run.targets, run.planned);
 }
 
-/** A deletion has the time of the rollback. So it overrides runs that found the copy between a run and its rollback. */
+/** A deletion has the moment of the rollback, so it outranks the runs that have found the copy before. */
 function noteDeletedCopies({ entry, ending, fact }: KeyItem, { kind, targets }: ArrivalRun): void {
   if (ending !== 'rolled-back') return;
   for (const { serial } of targets) {
@@ -85,7 +86,7 @@ function noteService(ledger: Ledger, { entry, stored, ending, fact }: KeyItem, t
   // Material may have reached the service although the item needs attention.
   const mayHaveArrived = ending === 'done' || ending === 'found' || stored.state === 'needs-attention';
   if (to.isService && mayHaveArrived) {
-    if (entry.service === undefined || ending !== 'found') entry.service = { by: fact.by, at: fact.at, name };
+    if (entry.service === undefined || ending !== 'found') entry.service = { ...fact, name };
     ledger.hasServices = true;
   } else if (ending === 'rolled-back' && entry.service?.name === name) entry.service = undefined;
 }
@@ -96,13 +97,13 @@ const saysWhereKeyIs = (item: KeyItem, { arrived }: Destination): boolean =>
   item.ending === 'found' || isLost(item) || (item.ending === 'done' && arrived !== undefined);
 
 /**
- * The run that created a key knows more about it than a later one that finds it. So a found copy only renews the time.
+ * The run that created a key knows more about it than a later one that finds it, which renews only the moment.
  * A successor is found only by its name, which proves nothing.
  */
 function confirmsEarlierArrival({ entry, ending, fact }: KeyItem, { target, isReplaced }: Destination): boolean {
   const earlier = entry.arrivals.find(({ locator }) => locator.serial === target.serial);
   if (ending !== 'found' || earlier?.state !== 'holds' || (earlier.kind === 'successor') !== isReplaced) return false;
-  if (!isReplaced) entry.arrive({ ...earlier, at: fact.at });
+  if (!isReplaced) entry.arrive({ ...earlier, ...momentOf(fact) });
   return true;
 }
 
@@ -122,6 +123,7 @@ function arrivalOf(item: KeyItem, to: Destination): Arrival {
   return {
     by: fact.by,
     at: fact.at,
+    position: fact.position,
     kind: isReplaced ? 'successor' : copyKind,
     // Only its sample identifies a successor that has no fingerprint.
     locator: compactLocator(to.arrived ?? foundLocator(item, to, fingerprint), { keepsSample: isReplaced }),

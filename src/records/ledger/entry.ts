@@ -1,6 +1,6 @@
 /**
- * Holds the facts about one object of a device. Every fact has a time, because a rollback, a retry or `verify` can
- * change an old run after newer runs have ended. The newest fact counts.
+ * Holds the facts about one object of a device. Every fact has a moment, because a rollback, a retry or `verify` can
+ * change an old run after newer runs have ended. records/order says which fact counts.
  */
 
 import type { OtherObject } from '../../device/adapter.ts';
@@ -21,9 +21,20 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
+import { byRank, isAtLeast, type Moment, outranks, prevailing } from '../order/moment.ts';
 import type { KeyCause } from '../plans/causes.ts';
 import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn, unusedColumn } from './fact-columns.ts';
-import type { Arrival, Dated, Mark, NamedDevice, Outcome, SwitchOff, UnusedStatement, Witness } from './facts.ts';
+import type {
+  Arrival,
+  CertificateState,
+  Dated,
+  Mark,
+  NamedDevice,
+  Outcome,
+  SwitchOff,
+  UnusedStatement,
+  Witness,
+} from './facts.ts';
 import type { Finding } from './findings.ts';
 import { outOfService } from './out-of-service.ts';
 
@@ -98,23 +109,8 @@ function sharedUses(...lists: readonly (readonly string[])[]): readonly Usage[] 
   return uses;
 }
 
-export const newer = <Known extends Dated>(known: Known | undefined, next: Known): Known =>
-  known === undefined || next.at >= known.at ? next : known;
-
 export const isOff = (step: SwitchOff | undefined): step is SwitchOff =>
   step !== undefined && step.state !== 'restored';
-
-/** The clocks of computers that share a journal may differ by this much. */
-const MAX_CLOCK_SKEW_MS = 3_600_000;
-
-export const isInFuture = (at: number): boolean => at > Date.now() + MAX_CLOCK_SKEW_MS;
-
-/**
- * True if a fast clock has dated `knownAt`, and a run has seen the device since with the right time. Runs are read in
- * the order of their start, but checks after all runs, so a check cannot show this.
- */
-export const correctsClock = ({ by, at }: Dated, knownAt: number): boolean =>
-  by.run !== null && isInFuture(knownAt) && !isInFuture(at);
 
 const NONE: readonly never[] = [];
 
@@ -202,7 +198,7 @@ export class KeyEntry {
   /** Set if the newest check has found that the name in a statement about trust fits several keys. */
   declare hasAmbiguousName: true | undefined;
   /** When somebody last saw the key with a use, after step 2 had switched it off. */
-  declare workedAt: number | undefined;
+  declare worked: Moment | undefined;
   /** The later runs of step 2 that have found the key switched off, oldest first. */
   declare foundOff: readonly SwitchOff[] | undefined;
   /** See pair-proofs.ts. `proof` is undefined if the last proof has ended. */
@@ -214,7 +210,7 @@ export class KeyEntry {
   /** All uses that somebody has ever seen. A state directory may lack the run that has switched one off. */
   everUses: readonly Usage[] = NONE;
   /** When somebody last saw the key on its device. */
-  seenAt = Number.NEGATIVE_INFINITY;
+  seen: Moment | undefined;
   /** Undefined if no inventory says whether the key has a certificate. */
   isCertified: boolean | undefined;
   /** The newest fingerprint of the key. */
@@ -236,7 +232,7 @@ export class KeyEntry {
   declare trial: Dated | undefined;
   /** A key service got the material of this key. */
   declare service: (Dated & { readonly name: string }) | undefined;
-  declare certificate: (Dated & { readonly isMissing: boolean }) | undefined;
+  declare certificate: CertificateState | undefined;
   declare encryption: SwitchOff | undefined;
   /** For a private key: those of its public keys that a run of step 1 has planned too. */
   declare publicKeys: readonly KeyEntry[] | undefined;
@@ -322,7 +318,7 @@ export class KeyEntry {
   /** True if a statement says that the key is unused, and the newest check has not contradicted it. */
   get isStatedUnused(): boolean {
     const retirement = this.unused && outOfService(this);
-    return retirement?.how === 'stated' && !retirement.isDisputed;
+    return retirement?.how === 'stated' && !retirement.isDisputed && !retirement.isMisdated;
   }
 
   /**
@@ -332,14 +328,14 @@ export class KeyEntry {
   get arrival(): Arrival | undefined {
     const holding = this.arrivals
       .filter(({ state, by }) => state === 'holds' && !by.isEscrow)
-      .sort((a, b) => b.at - a.at);
+      .sort((a, b) => byRank(b, a));
     return holding.find(({ kind }) => kind !== 'successor') ?? holding[0];
   }
 
   /** The newest successor, also if it is lost. */
   get successor(): Arrival | undefined {
     const successors = this.arrivals.filter(({ kind, state }) => kind === 'successor' && state !== 'deleted');
-    return successors.sort((a, b) => b.at - a.at)[0];
+    return successors.sort((a, b) => byRank(b, a))[0];
   }
 
   /** True if the facts cannot be about this key, because another key had its name then. */
@@ -355,13 +351,13 @@ export class KeyEntry {
   }
 
   /** `isRetiring`: somebody may have switched off uses by hand just before. */
-  see(view: KeyView, { by, at }: Dated, isRetiring = false): void {
+  see(view: KeyView, fact: Dated, isRetiring = false): void {
     const { fingerprint } = view.locator;
-    if (fingerprint !== null) this.mark = newer(this.mark, { by, at, fingerprint });
+    if (fingerprint !== null) this.mark = prevailing(this.mark, { ...fact, fingerprint });
     this.noteUses(view.uses);
-    if (view.uses.length > 0) this.noteWorking(at);
-    if (at < this.seenAt && !correctsClock({ by, at }, this.seenAt)) return;
-    this.seenAt = at;
+    if (view.uses.length > 0) this.noteWorking(fact);
+    if (outranks(this.seen, fact)) return;
+    this.seen = fact;
     this.kind = sharedText(view.kind);
     this.kcv = view.kcv ?? this.kcv;
     this.exportable = view.exportable;
@@ -371,20 +367,20 @@ export class KeyEntry {
     if (view.hasFixedUses !== this.hasFixedUses) this.hasFixedUses = view.hasFixedUses;
     if (view.certificateLabel !== undefined) this.certificateLabel = view.certificateLabel;
     this.lastUses = sharedUses(view.uses);
-    const mayLackUses = isRetiring || this.#mayHaveBeenOff(at);
+    const mayLackUses = isRetiring || this.#mayHaveBeenOff(fact);
     this.uses = sharedUses(view.uses, mayLackUses ? this.uses : NONE);
-    if (this.destroyed !== undefined && this.destroyed.at < at) this.destroyed = undefined;
+    if (this.destroyed !== undefined && outranks(fact, this.destroyed)) this.destroyed = undefined;
   }
 
-  /** A sighting that seems to lie in the future had a fast clock, and may be from before step 2. */
-  noteWorking(at: number): void {
-    const { decryption, workedAt = 0 } = this;
-    if (isOff(decryption) && at > Math.max(decryption.at, workedAt) && !isInFuture(at)) this.workedAt = at;
+  /** The sighting counts unless step 2 is known to be later. */
+  noteWorking(sighting: Moment): void {
+    const { decryption } = this;
+    if (isOff(decryption) && !isAtLeast(decryption, sighting)) this.worked = prevailing(this.worked, sighting);
   }
 
   /** A run is read together with its rollback, so a use that is restored now may have been off at an earlier time. */
-  #mayHaveBeenOff(at: number): boolean {
-    return this.isSwitchedOff || [this.encryption, this.decryption].some((step) => step !== undefined && step.at > at);
+  #mayHaveBeenOff(sighting: Moment): boolean {
+    return this.isSwitchedOff || [this.encryption, this.decryption].some((step) => outranks(step, sighting));
   }
 
   /** Ignores names that are no uses. */
@@ -401,10 +397,12 @@ export class KeyEntry {
   }
 
   /** Records that the copies and successors on these devices no longer hold. */
-  lose(devices: readonly Pick<NamedDevice, 'serial'>[], at: number, state: 'lost' | 'deleted' = 'lost'): void {
+  lose(devices: readonly Pick<NamedDevice, 'serial'>[], when: Moment, state: 'lost' | 'deleted' = 'lost'): void {
     const changed = (arrival: Arrival): Arrival =>
-      arrival.at <= at && arrival.state !== 'deleted' && devices.some(({ serial }) => serial === arrival.locator.serial)
-        ? { ...arrival, at, state }
+      !outranks(arrival, when) &&
+      arrival.state !== 'deleted' &&
+      devices.some(({ serial }) => serial === arrival.locator.serial)
+        ? { ...arrival, at: when.at, position: when.position, state }
         : arrival;
     if (this.arrivals.length > 0) this.arrivals = this.arrivals.map(changed);
     if (this.packings.length > 0) this.packings = this.packings.map(changed);
@@ -413,9 +411,9 @@ export class KeyEntry {
   end(outcome: Outcome): void {
     const { outcomes } = this;
     const earlier = outcomes.find(({ by }) => serialsOf(by) === serialsOf(outcome.by));
-    if (earlier !== undefined && earlier.at > outcome.at) return;
+    if (prevailing(earlier, outcome, ({ state }) => state !== 'done') !== outcome) return;
     this.outcomes = outcomes.filter((each) => each !== earlier).concat(outcome);
-    if (outcome.state === 'done' && this.objection !== undefined && this.objection.at <= outcome.at)
+    if (outcome.state === 'done' && this.objection !== undefined && isAtLeast(outcome, this.objection))
       this.objection = undefined;
   }
 }
@@ -436,7 +434,8 @@ function serialsOf(by: Witness): string {
 function withArrival(arrivals: readonly Arrival[], next: Arrival): readonly Arrival[] {
   const earlier = arrivals.find(({ locator }) => locator.serial === next.locator.serial);
   if (earlier === undefined) return arrivals.concat(next);
-  return earlier.at > next.at ? arrivals : arrivals.map((each) => (each === earlier ? next : each));
+  const counting = prevailing(earlier, next, ({ state }) => state !== 'holds');
+  return arrivals.map((each) => (each === earlier ? counting : each));
 }
 
 /** A certificate, a public key or a data object that does not move together with a key. */
@@ -446,7 +445,7 @@ export interface ObjectEntry {
   /** The check that found the same object on another device. */
   copy?: Dated;
   /** When the newest check looked for a copy. */
-  checkedAt?: number;
+  checked?: Moment;
   /** Set if that check has found no copy. */
   objection?: Objection | undefined;
   decision?: Decision;

@@ -89,8 +89,18 @@ export const plainColumn = <Fact extends Dated>(): Column<Fact | undefined> =>
 
 export const unusedColumn = (): Column<UnusedStatement | undefined> =>
   column({
-    split: ({ by, text, isWithdrawn, isRemoved, isOver, logStart, fingerprint, logPosition }: UnusedStatement) => [
-      { by, text, isWithdrawn, isRemoved, isOver, logStart },
+    split: ({
+      by,
+      position,
+      text,
+      isWithdrawn,
+      isRemoved,
+      isOver,
+      logStart,
+      fingerprint,
+      logPosition,
+    }: UnusedStatement) => [
+      { by, position, text, isWithdrawn, isRemoved, isOver, logStart },
       { fingerprint, logPosition },
     ],
     join: (shared, own, at) => ({ ...shared, ...own, at }),
@@ -98,13 +108,14 @@ export const unusedColumn = (): Column<UnusedStatement | undefined> =>
 
 export const markColumn = (): Column<Mark | undefined> =>
   column({
-    split: ({ by, fingerprint }: Mark) => [
-      { by, method: fingerprint.method },
+    split: ({ by, position, fingerprint }: Mark) => [
+      { by, position, method: fingerprint.method },
       fingerprint.sample === undefined ? fingerprint.value : fingerprint,
     ],
-    join: ({ by, method }, own, at) => ({
+    join: ({ by, position, method }, own, at) => ({
       by,
       at,
+      position,
       fingerprint: typeof own === 'string' ? { method, value: own } : own,
     }),
   });
@@ -112,8 +123,8 @@ export const markColumn = (): Column<Mark | undefined> =>
 export const outcomesColumn = (): Column<readonly Outcome[]> =>
   lists(() =>
     column({
-      split: ({ by, item, state, reason }: Outcome) => [{ by, state, reason }, item],
-      join: ({ by, state, reason }, item, at) => ({ by, at, item, state, reason }),
+      split: ({ by, position, item, state, reason }: Outcome) => [{ by, position, state, reason }, item],
+      join: ({ by, position, state, reason }, item, at) => ({ by, at, position, item, state, reason }),
     }),
   );
 
@@ -129,17 +140,17 @@ export const arrivalsColumn = (): Column<readonly Arrival[]> =>
   lists(() =>
     column({
       split: (arrival: Arrival, key) => {
-        const { by, kind, locator, source, isCompared, state } = arrival;
+        const { by, position, kind, locator, source, isCompared, state } = arrival;
         const common = commonFingerprint(arrival, key);
-        const shared = { by, kind, isCompared, state, serial: locator.serial, method: common?.method };
+        const shared = { by, position, kind, isCompared, state, serial: locator.serial, method: common?.method };
         return [shared, common?.value ?? { locator, source }];
       },
-      join: ({ by, kind, isCompared, state, serial, method }, own, at, key) => {
+      join: ({ by, position, kind, isCompared, state, serial, method }, own, at, key) => {
         if (typeof own !== 'string')
-          return { by, at, kind, locator: own.locator, source: own.source, isCompared, state };
+          return { by, at, position, kind, locator: own.locator, source: own.source, isCompared, state };
         const fingerprint = { method, value: own } as Fingerprint;
         const locator = { serial, class: key.class, type: key.type, id: key.id, label: key.label, fingerprint };
-        return { by, at, kind, locator, source: fingerprint, isCompared, state };
+        return { by, at, position, kind, locator, source: fingerprint, isCompared, state };
       },
     }),
   );

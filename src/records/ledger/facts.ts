@@ -1,6 +1,8 @@
-/** The facts about a key, each with its time and with the run or check that has established it. */
+/** The facts about a key, each with its moment and with the run or check that has established it. */
+
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
+import type { Moment } from '../order/moment.ts';
 import type { PlanDevice } from '../plans/model.ts';
 
 export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
@@ -9,8 +11,8 @@ export type NamedDevice = Pick<PlanDevice, 'name' | 'adapter' | 'serial'>;
 export interface Witness {
   /** Null for a check. */
   readonly run: string | null;
-  /** Only for a run: when it was planned, in milliseconds since the epoch. */
-  readonly plannedAt?: number;
+  /** Only for a run: when its plan has seen the devices. */
+  readonly planned?: Moment;
   /** The salt of its fingerprints, in hex. */
   readonly salt: string;
   readonly devices: readonly NamedDevice[];
@@ -37,11 +39,16 @@ export interface Witness {
   readonly aliases?: Map<string, string> | undefined;
 }
 
-export interface Dated {
+export interface Dated extends Moment {
   readonly by: Witness;
-  /** Milliseconds since the epoch. */
-  readonly at: number;
 }
+
+/** Says whether the successor of a key still lacks its certificate. */
+export interface CertificateState extends Dated {
+  readonly isMissing: boolean;
+}
+
+export const isMissing = (certificate: CertificateState): boolean => certificate.isMissing;
 
 /** A fingerprint of the old key, with the salt of its witness. */
 export interface Mark extends Dated {

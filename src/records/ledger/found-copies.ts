@@ -20,9 +20,13 @@ export async function keepFoundCopies(home: string, ledger: Ledger, serial: stri
         lines.push({ key, isCertified: false, result: { finding: 'same', reason: 'a check has compared it', copy } });
   }
   if (lines.length === 0) return;
-  // The entries have the names of today, so no known rename applies to this record.
-  const at = Math.max(ledger.knownAt, ledger.renames.newestAt);
   // The record is a refusal, because all of those are kept. It names no other device, so it denies no copy.
-  const head = { kind: 'refusal', at, device: check.device, others: [], salt: check.by.salt } as const;
+  const head = {
+    kind: 'refusal',
+    ...ledger.positions.next(),
+    device: check.device,
+    others: [],
+    salt: check.by.salt,
+  } as const;
   await writeRecord(home, { ...head, isComplete: false, total: lines.length }, lines, 'found-copies');
 }

@@ -26,6 +26,8 @@ import {
 import { metaTargetOf } from '../../primitives/keys/meta-object.ts';
 import { isAbout, publishRenames, type Rename, Renames } from '../../primitives/keys/renames.ts';
 import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import { isAtLeast, type Moment, outranks, rankOf } from '../order/moment.ts';
+import { Positions } from '../order/positions.ts';
 import { namedKey } from '../plans/key-list.ts';
 import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
 import { FactTable, KeyEntry, type KeyView, type ObjectEntry } from './entry.ts';
@@ -117,11 +119,12 @@ export class Ledger {
   readonly runMarks: string[] = [];
   /** The wrapping keys that runs have generated without a mark, and have left on a device. */
   readonly wrappingKeys: Locator[] = [];
-  /** When the newest fact was established, in milliseconds since the epoch. */
-  knownAt = 0;
+  /** The moment of the newest record. */
+  newest: Moment | undefined;
   /** True if a service has got the material of any key. */
   hasServices = false;
   readonly project: Project;
+  readonly positions: Positions;
   /** Add the stored renames before the first run. */
   readonly renames = new Renames();
   /** Set if the state directory shares a database with other computers. */
@@ -149,8 +152,14 @@ export class Ledger {
   #origins: ReadonlyMap<string, KeyEntry> | undefined;
   #predecessors: ReadonlyMap<string, KeyEntry> | undefined;
 
-  constructor(project = NO_PROJECT) {
+  constructor(project = NO_PROJECT, positions = new Positions()) {
     this.project = project;
+    this.positions = positions;
+  }
+
+  noteRecord(moment: Moment): void {
+    this.positions.noteRecord(moment);
+    if (!outranks(this.newest, moment)) this.newest = moment;
   }
 
   get migrations(): readonly CurrentMigration[] {
@@ -183,13 +192,13 @@ export class Ledger {
    * Returns the entry of a key that was seen at the time `at`. `taken` has the entries of the keys with the same name
    * that this run or check has already seen. Returns undefined if a different key was seen under that name later.
    */
-  seen(view: KeyView, at: number, taken: readonly KeyEntry[] = []): KeyEntry | undefined {
+  seen(view: KeyView, at: Moment, taken: readonly KeyEntry[] = []): KeyEntry | undefined {
     const free = this.namesakesOf(view.locator).filter((entry) => !taken.includes(entry));
     const entry = free.find((each) => !each.isOther(view));
     if (entry !== undefined) return entry;
     const [other, ...more] = free;
     if (other === undefined || more.length > 0 || taken.length > 0) return this.#add(view.locator);
-    if (other.seenAt > at) return undefined;
+    if (outranks(other.seen, at)) return undefined;
     this.#displace(other);
     return this.#add(view.locator);
   }
@@ -213,7 +222,7 @@ export class Ledger {
   }
 
   /** Records renames that devices have just proven, and lets the facts follow their keys. */
-  async follow(found: readonly FoundRename[]): Promise<void> {
+  async follow(found: readonly FoundRename[], moment?: Moment): Promise<void> {
     if (found.length === 0) return;
     const nameOf = ({ serial, class: keyClass, type, id, label }: Locator): Locator => ({
       serial,
@@ -224,7 +233,7 @@ export class Ledger {
       fingerprint: null,
     });
     // Nobody knows when the names have changed. All known facts are older, and the command that asks is newer.
-    const at = Math.max(this.knownAt, this.renames.newestAt) + 1;
+    const at = rankOf(moment ?? this.positions.next());
     const renames = found.map(({ from, to, kcv }) => ({ from: nameOf(from), to: nameOf(to), kcv, at }));
     await this.project.recordRenames(renames);
     for (const rename of renames) this.renames.add(rename);
@@ -247,9 +256,10 @@ export class Ledger {
     const { renames } = this;
     const { doubted } = renames;
     // The entries also have keys that are gone, so only the newest list of each device counts.
-    for (const { locator, destroyed, seenAt } of renames.serials.size === 0 ? [] : this.keys()) {
-      const listedAt = this.devices.get(locator.serial)?.listed?.at ?? seenAt;
-      const isListed = destroyed === undefined && seenAt >= listedAt && listedAt >= renames.newestAt;
+    for (const { locator, destroyed, seen } of renames.serials.size === 0 ? [] : this.keys()) {
+      const listed = this.devices.get(locator.serial)?.listed ?? seen;
+      const isListed =
+        destroyed === undefined && isAtLeast(seen, listed) && listed && rankOf(listed) >= renames.newestAt;
       if (isListed && !doubted.has(locatorName(locator))) renames.notePresent(locator);
     }
     this.#forgetRestoredDevices();
@@ -730,7 +740,7 @@ export class Sightings {
   }
 
   /** Returns undefined for a second copy of the same key, and for a key that another one has replaced since. */
-  entryOf(view: KeyView, at: number): KeyEntry | undefined {
+  entryOf(view: KeyView, at: Moment): KeyEntry | undefined {
     const name = locatorName(view.locator);
     if (name !== this.#name) [this.#name, this.#taken] = [name, []];
     const material = view.locator.fingerprint?.value;

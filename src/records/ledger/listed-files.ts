@@ -11,6 +11,7 @@ import type { FilesAdapter } from '../../device/built-in/files-adapter.ts';
 import { formsOfKey, formsOfName } from '../../primitives/keys/key-name.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
+import { type Moment, prevailing } from '../order/moment.ts';
 import type { PlanHead } from '../plans/model.ts';
 
 /**
@@ -46,10 +47,8 @@ export const isDataDone = ({ files, elsewhere }: OldData): boolean =>
   elsewhere !== null && files.every(({ place }) => place === 'in-place');
 
 /** The newest state of a file that was an item of a run. */
-export interface FileState {
+export interface FileState extends Moment {
   readonly run: string;
-  /** Milliseconds since the epoch. */
-  readonly at: number;
   readonly label: string;
   /** Null for a file from which a key or certificate came. */
   readonly place: FilePlace | null;
@@ -149,7 +148,10 @@ export class ListedFiles {
   }
 
   note(path: string, state: FileState): void {
-    if ((this.#states.get(path)?.at ?? 0) <= state.at) this.#states.set(path, state);
+    this.#states.set(
+      path,
+      prevailing(this.#states.get(path), state, (each) => each.state !== 'done'),
+    );
   }
 
   noteWriter(path: string, run: string): void {

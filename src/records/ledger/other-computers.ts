@@ -13,6 +13,7 @@ import type { Locator } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { ledgerKindOf, SHARED_ANSWERS } from '../../primitives/storage/state-records.ts';
 import type { RecordVersion } from '../journal/shared-work.ts';
+import { byRank } from '../order/moment.ts';
 import { ExaminedFiles } from './examined-files.ts';
 import { type Finding, isCleared } from './findings.ts';
 import type { Ledger, SharedRecords } from './ledger.ts';
@@ -134,9 +135,11 @@ export class OtherComputers implements SharedRecords {
     ];
     const read: StoredRecord[] = [];
     for (const path of paths) read.push(...[(await readRecord(path).catch(onError)) ?? []].flat());
-    const isOutdated = ({ head: { kind, device, at } }: StoredRecord): boolean =>
-      kind === 'inventory' &&
-      read.some(({ head }) => head.kind === kind && head.device.serial === device.serial && head.at > at);
+    const isOutdated = ({ head: own }: StoredRecord): boolean =>
+      own.kind === 'inventory' &&
+      read.some(
+        ({ head }) => head.kind === own.kind && head.device.serial === own.device.serial && byRank(head, own) > 0,
+      );
     const records = read.filter((record) => !isOutdated(record));
 
     const newest = this.#checks.filter((check) => reviewsOf(check, this.#checks).length === 0);
@@ -146,7 +149,7 @@ export class OtherComputers implements SharedRecords {
       const hasRival = newest.some((other) => other !== check && other.version.name === check.version.name);
       (hasRival && (await hasOpenObject(check).catch(onError)) ? objecting : records).push(this.#withOrigin(check));
     }
-    return [records, objecting].flatMap((part) => part.sort((a, b) => a.head.at - b.head.at));
+    return [records, objecting].flatMap((part) => part.sort((a, b) => byRank(a.head, b.head)));
   }
 
   #withOrigin(check: SharedCheck): StoredRecord {

@@ -3,26 +3,28 @@
  * that it is unused. The waiting time, rollbacks, the screens and the gate all ask here, so that a guard holds for both
  * kinds of keys.
  */
-import type { Arrival, Dated, SwitchOff, UnusedStatement } from './facts.ts';
+import { isAtLeast, isMisdated, type Moment, outranks } from '../order/moment.ts';
+import type { Dated, SwitchOff, UnusedStatement } from './facts.ts';
 import type { Finding } from './findings.ts';
 
 /** The facts of a `KeyEntry` that concern its retirement. */
 interface Retiring {
-  readonly arrivals: readonly Arrival[];
   readonly encryption?: SwitchOff | undefined;
   readonly decryption?: SwitchOff | undefined;
   readonly publicKeys?: readonly Pick<Retiring, 'encryption'>[] | undefined;
   readonly foundOff?: readonly SwitchOff[] | undefined;
   readonly unused?: UnusedStatement | undefined;
-  readonly workedAt?: number | undefined;
+  readonly worked?: Moment | undefined;
   readonly destroyed?: Dated | undefined;
   readonly objection?: { readonly finding: Finding } | undefined;
 }
 
 export interface OutOfService extends Dated {
   readonly how: 'switched-off' | 'stated';
-  /** True if the time is that of step 1 or of the copy, because one of them is newer than step 2. */
+  /** True if the date is that of step 1, which has switched off a public key only after step 2. */
   readonly startsLater: boolean;
+  /** True if a wrong clock has dated step 2. No waiting time runs then, and step 2 is due again. */
+  readonly isMisdated: boolean;
   /** False if the run of step 2 can still be resumed or cancelled. */
   readonly isOver: boolean;
   /** True if the newest check has contradicted the statement. No waiting time runs then. */
@@ -33,31 +35,35 @@ export interface OutOfService extends Dated {
  * Returns undefined before step 2, after its rollback, if people have removed their statement, and if the key was seen
  * working since.
  */
-export function outOfService(entry: Retiring | undefined): OutOfService | undefined {
+export function outOfService(entry: Retiring | undefined, now = Date.now()): OutOfService | undefined {
   if (entry === undefined) return undefined;
   const { unused } = entry;
   const isStated = unused !== undefined && !unused.isWithdrawn && !hasRemovedStatement(entry);
-  const step = isStated ? unused : switchOffInForce(entry);
+  const step = isStated ? unused : switchOffInForce(entry, now);
   if (step === undefined) return undefined;
+  const start = Math.max(step.at, endOfEncryption(entry, step, now));
   return {
     how: isStated ? 'stated' : 'switched-off',
     by: step.by,
-    at: Math.max(step.at, earliestStart(entry)),
-    startsLater: earliestStart(entry) > step.at,
+    at: start,
+    position: step.position,
+    startsLater: start > step.at,
+    isMisdated: isMisdated(step, now),
     isOver: step.isOver,
     isDisputed: isStated && entry.objection?.finding === 'in-use',
   };
 }
 
-/** Nobody knows how long a key has worked after it was seen working, so only the next step 2 starts a new wait. */
-function switchOffInForce(entry: Retiring): SwitchOff | undefined {
-  const { decryption, workedAt = 0, foundOff = [] } = entry;
+/**
+ * Nobody knows how long a key has worked after it was seen working, or when a wrong clock has seen it switched off. So
+ * only the next step 2 starts a new wait then.
+ */
+function switchOffInForce({ decryption, worked, foundOff = [] }: Retiring, now: number): SwitchOff | undefined {
   if (decryption === undefined || decryption.state === 'restored') return undefined;
-  if (decryption.at >= workedAt) return decryption;
-  // A slow clock has dated step 2 before the earlier steps, which have rightly seen the key working.
-  if (decryption.at < firstArrival(entry) && workedAt <= earliestStart(entry)) return decryption;
-  // Such a run calls no device. Only its plan has seen that the key is off.
-  return foundOff.find(({ by, at }) => (by.plannedAt ?? at) > workedAt);
+  // A later run calls no device. Only its plan has seen that the key is off.
+  const later = foundOff.filter((step) => outranks(step, decryption) && outranks(step.by.planned, worked));
+  const steps = isAtLeast(decryption, worked) ? [decryption, ...later] : later;
+  return steps.find((step) => !isMisdated(step, now)) ?? steps[0];
 }
 
 /** A destroyed key keeps the statement on which it was destroyed. */
@@ -65,15 +71,10 @@ export function hasRemovedStatement({ unused, destroyed }: Retiring): boolean {
   return unused !== undefined && destroyed === undefined && unused.isRemoved();
 }
 
-/** A slow clock can date step 2 before step 1, or before the key got its first copy or successor. */
-function earliestStart(entry: Retiring): number {
-  // Applications that only encrypt notice nothing until the public key is switched off.
-  const steps = [entry, ...(entry.publicKeys ?? [])].map(({ encryption }) => encryption);
-  return Math.max(firstArrival(entry), ...steps.map((step) => (step?.state === 'off' ? step.at : 0)));
-}
-
-function firstArrival({ arrivals }: Retiring): number {
-  // An arrival that seems to lie in the future had a fast clock, and says nothing about step 2.
-  const times = arrivals.flatMap(({ by }) => by.plannedAt ?? []).filter((at) => at <= Date.now());
-  return times.length === 0 ? 0 : Math.min(...times);
+/** Applications that only encrypt notice nothing until the public key is switched off. */
+function endOfEncryption(entry: Retiring, step2: Moment, now: number): number {
+  const steps = [entry, ...(entry.publicKeys ?? [])].flatMap(({ encryption }) => encryption ?? []);
+  // The date of an earlier step counts too, unless it is known to be wrong, because clocks can differ a little.
+  const isCounted = (step: SwitchOff): boolean => step.state === 'off' && (step.at <= now || !outranks(step2, step));
+  return Math.max(0, ...steps.filter(isCounted).map(({ at }) => at));
 }

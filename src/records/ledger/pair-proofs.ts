@@ -6,7 +6,8 @@
 
 import { originOf, type PairProof, provingUses } from '../../device/proof/own-public-key.ts';
 import { type KeyRecord, usesIn } from '../../primitives/keys/key-record.ts';
-import { type KeyEntry, newer, viewOf } from './entry.ts';
+import { type Moment, prevailing } from '../order/moment.ts';
+import { type KeyEntry, viewOf } from './entry.ts';
 import type { Dated, NamedDevice } from './facts.ts';
 import type { Ledger } from './ledger.ts';
 import { type RecordLine, writeRecord } from './records.ts';
@@ -23,28 +24,29 @@ function proofBy(key: KeyRecord, salt: string): PairProof | undefined {
  * For a key that has passed the gate in a run of step 1 or 2. The gate has used the key, unless a successor or
  * `verify: weak` has cleared it. Releases up to 0.6.0 did not use a key with a usage limit either.
  */
-export function addProofOfStep(entry: KeyEntry, key: KeyRecord, { by, at }: Dated): void {
+export function addProofOfStep(entry: KeyEntry, key: KeyRecord, fact: Dated): void {
   const { arrival } = entry;
   if (arrival?.kind === 'successor' || arrival?.by.isWeak || key.restrictions?.['usage-limit'] !== undefined) return;
-  const proof = proofBy(key, by.salt);
-  if (proof !== undefined) entry.lastPairProof = newer(entry.lastPairProof, { by, at, proof });
+  const proof = proofBy(key, fact.by.salt);
+  if (proof !== undefined) noteProof(entry, fact, proof);
 }
 
 /** A key that can give a new proof must do so, before it is switched off again. */
-export function endPairProof(entry: KeyEntry, { by, at }: Dated): void {
-  if (entry.locator.type !== 'rsa') entry.lastPairProof = newer(entry.lastPairProof, { by, at, proof: undefined });
+export function endPairProof(entry: KeyEntry, fact: Dated): void {
+  if (entry.locator.type !== 'rsa') noteProof(entry, fact, undefined);
 }
 
-export function addRecordedProof(entry: KeyEntry, { pairProof }: RecordLine, { by, at }: Dated): void {
-  if (pairProof !== undefined)
-    entry.lastPairProof = newer(entry.lastPairProof, { by, at, proof: pairProof ?? undefined });
+export function addRecordedProof(entry: KeyEntry, { pairProof }: RecordLine, fact: Dated): void {
+  if (pairProof !== undefined) noteProof(entry, fact, pairProof ?? undefined);
 }
 
-interface Occasion {
+function noteProof(entry: KeyEntry, fact: Dated, proof: PairProof | undefined): void {
+  entry.lastPairProof = prevailing(entry.lastPairProof, { ...fact, proof }, (each) => each.proof === undefined);
+}
+
+interface Occasion extends Moment {
   readonly home: string;
   readonly device: NamedDevice;
-  /** Milliseconds since the epoch. */
-  readonly at: number;
   readonly salt: string;
 }
 
@@ -71,11 +73,20 @@ export async function recordRefutedProofs(
 
 /** The record is a refusal, because all of those are kept. It names no other device, so it denies no copy. */
 async function write(
-  { home, device: { name, adapter, serial }, at, salt }: Occasion,
+  { home, device: { name, adapter, serial }, at, position, salt }: Occasion,
   lines: readonly RecordLine[],
 ): Promise<void> {
   if (lines.length === 0) return;
   const device = { name, adapter, serial };
-  const head = { kind: 'refusal', at, device, others: [], salt, isComplete: false, total: lines.length } as const;
+  const head = {
+    kind: 'refusal',
+    at,
+    position,
+    device,
+    others: [],
+    salt,
+    isComplete: false,
+    total: lines.length,
+  } as const;
   await writeRecord(home, head, lines, 'pair-proofs');
 }

@@ -4,6 +4,7 @@ import { logsUse } from '../../device/abilities.ts';
 import type { KeyDevice } from '../../device/adapter.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import type { Rename } from '../../primitives/keys/renames.ts';
+import type { Moment } from '../order/moment.ts';
 import type { CurrentMigration } from './current-migration.ts';
 import type { NamedDevice } from './facts.ts';
 import type { TrustRecord } from './trust-record.ts';
@@ -35,9 +36,7 @@ export const NO_PROJECT: Project = {
   },
 };
 
-export interface Sighting {
+export interface Sighting extends Moment {
   readonly device: NamedDevice;
   readonly keys: readonly KeyRecord[];
-  /** Milliseconds since the epoch. */
-  readonly at: number;
 }

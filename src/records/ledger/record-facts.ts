@@ -3,6 +3,7 @@
 import { isPublicObject, type OtherObject } from '../../device/adapter.ts';
 import { compactLocator } from '../../primitives/keys/compact-record.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { rankOf } from '../order/moment.ts';
 import type { KeyEntry, ObjectEntry } from './entry.ts';
 import type { Dated, Witness } from './facts.ts';
 import { isCleared } from './findings.ts';
@@ -19,25 +20,24 @@ export const objectName = (serial: string, { kind, id, label, digest }: Omit<Oth
 
 export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<void> {
   const { head, lines } = withPresentNames(record, ledger);
-  const { kind, at, device, others, salt, isComplete, total, simulated = [] } = head;
+  const { kind, at, position, device, others, salt, isComplete, total, simulated = [] } = head;
   const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
-  const fact = { by, at };
+  const fact = { by, at, position };
+  ledger.noteRecord(fact);
   for (const each of by.devices) ledger.noteName(each);
   if (kind === 'refusal') {
     for await (const line of lines()) {
       if (!('key' in line)) continue;
-      ledger.findOrNamesake(line.key)?.lose(others, at);
+      ledger.findOrNamesake(line.key)?.lose(others, fact);
       const entry = ledger.find(line.key);
       if (entry === undefined) continue;
-      if (line.key.uses.length > 0) entry.noteWorking(at);
+      if (line.key.uses.length > 0) entry.noteWorking(fact);
       addRecordedProof(entry, line, fact);
       if (line.result?.copy !== undefined) addFoundCopy(entry, line.result.copy, fact);
     }
-    ledger.knownAt = Math.max(ledger.knownAt, at);
     return;
   }
   if (kind === 'cut-over') {
-    ledger.knownAt = Math.max(ledger.knownAt, at);
     for await (const line of lines()) {
       if (!('key' in line)) continue;
       const entry = ledger.find(line.key);
@@ -65,7 +65,7 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
         serial: device.serial,
         object: line.other,
         copy,
-        checkedAt: result === undefined ? earlier?.checkedAt : at,
+        checked: result === undefined ? earlier?.checked : fact,
         objection: result === undefined || isCleared(result) ? earlier?.objection : result,
         decision: result?.decision ?? earlier?.decision,
       });
@@ -73,14 +73,14 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
     }
     const view = { ...line.key, locator: compactLocator(line.key.locator) };
     if (ledger.isOfDestroyedPair(view)) view.isLogin = true;
-    const entry = sightings.entryOf(view, at);
+    const entry = sightings.entryOf(view, fact);
     if (entry === undefined) continue;
     entry.see(view, fact, kind === 'check');
-    if (line.workedAt !== undefined) entry.noteWorking(line.workedAt);
+    if (line.worked !== undefined) entry.noteWorking(line.worked);
     if (isComplete) entry.isCertified = line.isCertified;
     if (line.isTrustAnchor) entry.isTrustAnchor = true;
     if (result !== undefined) addResult({ ledger, entry, view, result, fact });
-    const recorded = result?.mayBe && ledger.renames.presentName(result.mayBe, at);
+    const recorded = result?.mayBe && ledger.renames.presentName(result.mayBe, rankOf(fact));
     if (recorded && locatorName(recorded) !== locatorName(view.locator)) hints.push({ key: view.locator, recorded });
   }
   if (kind === 'check') ledger.renames.setHints(device.serial, hints);
@@ -88,7 +88,6 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
     for (const [name, { serial }] of ledger.objects) if (serial === device.serial) ledger.objects.delete(name);
   for (const [name, entry] of objects) ledger.objects.set(name, entry);
   read.listed = { ...fact, isComplete };
-  ledger.knownAt = Math.max(ledger.knownAt, at);
   if (kind === 'check' && read.isLeaving)
     ledger.checks.set(device.serial, {
       ...fact,
@@ -107,7 +106,7 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
 /** The entries have the names of today, because records are added after all runs and renames. */
 function withPresentNames(record: StoredRecord, { renames }: Ledger): StoredRecord {
   const { head } = record;
-  if (renames.newestAt <= head.at) return record;
+  if (renames.newestAt <= rankOf(head)) return record;
   async function* lines(): AsyncIterable<RecordLine> {
     for await (const line of record.lines()) {
       if (!('key' in line)) {
@@ -115,8 +114,8 @@ function withPresentNames(record: StoredRecord, { renames }: Ledger): StoredReco
         continue;
       }
       const { key, result } = line;
-      const copy = result?.copy && renames.presentName(result.copy, head.at);
-      const locator = renames.presentName(key.locator, head.at, key.kcv);
+      const copy = result?.copy && renames.presentName(result.copy, rankOf(head));
+      const locator = renames.presentName(key.locator, rankOf(head), key.kcv);
       yield { ...line, key: { ...key, locator }, ...(result && copy && { result: { ...result, copy } }) };
     }
   }

@@ -30,9 +30,10 @@ import {
   pathExists,
   writeWholeFile,
 } from '../../primitives/storage/write-file.ts';
+import { EARLIER_RELEASE, type Moment, momentOf, positionIn } from '../order/moment.ts';
 import type { KeyCause } from '../plans/causes.ts';
 import { causeOfCheck } from '../upgrade/causes.ts';
-import type { Decision, KeyView } from './entry.ts';
+import type { Decision, KeyEntry, KeyView } from './entry.ts';
 import type { NamedDevice } from './facts.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 
@@ -41,10 +42,8 @@ const KINDS = ['inventory', 'check', 'refusal', 'cut-over'] as const;
 
 const isAmong = (kinds: readonly string[], kind: unknown): boolean => kinds.some((each) => each === kind);
 
-export interface RecordHead {
+export interface RecordHead extends Moment {
   readonly kind: (typeof KINDS)[number];
-  /** Milliseconds since the epoch. */
-  readonly at: number;
   readonly device: NamedDevice;
   /** For a check or a refusal: the devices with which it has compared. */
   readonly others: readonly NamedDevice[];
@@ -83,9 +82,12 @@ export type ListedObject =
       /** Only in a check: set if the key has a CA certificate or a self-signed one. */
       readonly isTrustAnchor?: true;
       /** See KeyEntry. A record replaces an earlier one that may have seen the key working, so it passes this on. */
-      readonly workedAt?: number | undefined;
+      readonly worked?: Moment | undefined;
     }
   | { readonly other: Omit<OtherObject, 'owners'> };
+
+export const workedField = (entry: Pick<KeyEntry, 'worked'> | undefined): { readonly worked?: Moment } =>
+  entry?.worked === undefined ? {} : { worked: momentOf(entry.worked) };
 
 /** The finding of a check for one object. */
 export interface CheckResult {
@@ -235,7 +237,7 @@ export async function readRecord(path: string): Promise<StoredRecord> {
     const head = first as RecordHead & { readonly format?: unknown };
     if (isNewer(head)) throw newerRecord(path);
     if (head.format !== FORMAT || typeof head.device?.serial !== 'string' || !Array.isArray(head.others)) break;
-    return { head, lines: () => linesOf(path, head) };
+    return { head: { ...head, position: positionIn(head.position) }, lines: () => linesOf(path, head) };
   }
   throw damaged(path, 'its first line is not the head of a record');
 }
@@ -251,6 +253,8 @@ async function* linesOf(path: string, { total, hasCauses }: RecordHead): AsyncIt
     const line = value as RecordLine;
     if (line.result !== undefined && !Object.hasOwn(FINDINGS, line.result.finding)) throw newerRecord(path);
     if (line.result !== undefined && !hasCauses) Object.assign(line.result, { cause: causeOfCheck(line.result) });
+    // Releases up to 0.7.0 have stored only the date.
+    if ('workedAt' in line) Object.assign(line, { worked: { at: line.workedAt, position: EARLIER_RELEASE } });
     yield line;
   }
   if (count !== total) throw damaged(path, `it has ${count} of ${total} objects`);

@@ -1,8 +1,10 @@
 /** Turns the result of a check for one key into facts of the ledger. */
+
 import { compactLocator } from '../../primitives/keys/compact-record.ts';
+import { isAtLeast, type Moment, momentOf, outranks, prevailing } from '../order/moment.ts';
 import { lacksStatement } from '../plans/causes.ts';
-import { type KeyEntry, type KeyView, newer } from './entry.ts';
-import type { Dated } from './facts.ts';
+import type { KeyEntry, KeyView } from './entry.ts';
+import { type Dated, isMissing } from './facts.ts';
 import { FINDINGS, type Finding, isCleared } from './findings.ts';
 import type { Ledger } from './ledger.ts';
 import type { CheckResult } from './records.ts';
@@ -41,43 +43,48 @@ function noteDecisions({ entry, view, result: { decision, removedStatement } }: 
 function noteLosses({ entry, result: { finding, lost }, fact }: CheckedKey): void {
   // This check replaces the one that may have seen these uses.
   entry.noteUses(lost ?? []);
-  if (FINDINGS[finding].refutes && lost === undefined) entry.lose(fact.by.devices, fact.at);
+  if (FINDINGS[finding].refutes && lost === undefined) entry.lose(fact.by.devices, fact);
 }
 
-function noteCopy({ ledger, entry, view, result: { copy }, fact: { by, at } }: CheckedKey): void {
+function noteCopy({ ledger, entry, view, result: { copy }, fact }: CheckedKey): void {
   if (copy === undefined) return;
   const locator = compactLocator(copy);
   const { fingerprint, label, id } = locator;
   // The run that has imported the key into AWS KMS may be in another state directory.
-  const service = by.devices.find(({ serial, adapter }) => serial === copy.serial && adapter === 'kms');
+  const service = fact.by.devices.find(({ serial, adapter }) => serial === copy.serial && adapter === 'kms');
   if (service !== undefined && view.exportable) {
-    entry.service ??= { by, at, name: service.name };
+    entry.service ??= { ...fact, name: service.name };
     ledger.hasServices = true;
   }
   const kind = service === undefined ? 'copy' : 'service-copy';
-  const found = { by, at, kind, locator, source: fingerprint, isCompared: true } as const;
+  const found = { ...fact, kind, locator, source: fingerprint, isCompared: true } as const;
   // The run that created the copy knows which differences were meant.
   const earlier = entry.arrivals.find((arrival) => arrival.locator.serial === copy.serial);
   const known = earlier?.by.run && earlier.state !== 'deleted' ? earlier : found;
   // A plan that found the copy has not recorded its name, and people can rename it.
   const isRenamed = known.kind === 'copy' && (known.locator.label !== label || known.locator.id !== id);
-  entry.arrive({ ...known, locator: isRenamed ? { ...known.locator, label, id } : known.locator, at, state: 'holds' });
-  if (fingerprint !== null) entry.compared = newer(entry.compared, { by, at, fingerprint });
+  entry.arrive({
+    ...known,
+    locator: isRenamed ? { ...known.locator, label, id } : known.locator,
+    ...momentOf(fact),
+    state: 'holds',
+  });
+  if (fingerprint !== null) entry.compared = prevailing(entry.compared, { ...fact, fingerprint });
 }
 
-function noteSuccessor({ ledger, entry, view, result: { finding }, fact: { by, at } }: CheckedKey): void {
+function noteSuccessor({ ledger, entry, view, result: { finding }, fact }: CheckedKey): void {
   // A later version has no run of its own, and shares the successor of its key.
   const successor = entry.successor ?? (view.versionOf === undefined ? undefined : ledger.oldestOf(entry)?.successor);
   if (successor === undefined || !FINDINGS[finding].hasSuccessor) return;
-  entry.arrive({ ...successor, at, state: 'holds' });
-  entry.certificate = newer(entry.certificate, { by, at, isMissing: finding === 'uncertified' });
+  entry.arrive({ ...successor, ...momentOf(fact), state: 'holds' });
+  entry.certificate = prevailing(entry.certificate, { ...fact, isMissing: finding === 'uncertified' }, isMissing);
 }
 
-function noteTrust({ entry, result: { finding, trustStatement, cause }, fact: { by, at } }: CheckedKey): void {
+function noteTrust({ entry, result: { finding, trustStatement, cause }, fact }: CheckedKey): void {
   const isOpen = finding === 'open-trust';
   const isSettled = finding === 'replaced' && entry.trust?.isOpen;
   if (isOpen || isSettled || trustStatement !== undefined)
-    entry.trust = newer(entry.trust, { by, at, isOpen, statement: trustStatement });
+    entry.trust = prevailing(entry.trust, { ...fact, isOpen, statement: trustStatement }, (each) => each.isOpen);
   if (cause?.code === 'void-trust') entry.hasAmbiguousName = true;
 }
 
@@ -88,22 +95,22 @@ function noteConditions({ entry, result: { finding, statement, cause } }: Checke
 }
 
 function noteReceipt({ entry, result: { finding }, fact }: CheckedKey): void {
-  if (finding === 'confirmed') entry.receipt = newer(entry.receipt, fact);
-  if (finding === 'denied' && (entry.receipt?.at ?? 0) <= fact.at) entry.receipt = undefined;
+  if (finding === 'confirmed') entry.receipt = prevailing(entry.receipt, fact);
+  if (finding === 'denied' && !outranks(entry.receipt, fact)) entry.receipt = undefined;
 }
 
 /** The failure of a run no longer counts if a later check has found that the key may go. */
-function forgiveFailures({ entry, result: { finding }, fact: { at } }: CheckedKey): void {
+function forgiveFailures({ entry, result: { finding }, fact }: CheckedKey): void {
   if (!FINDINGS[finding].mayGo) return;
   entry.outcomes = entry.outcomes.map((each) =>
-    each.state === 'failed' && each.at <= at ? { ...each, state: 'done', reason: null } : each,
+    each.state === 'failed' && isAtLeast(fact, each) ? { ...each, state: 'done', reason: null } : each,
   );
 }
 
-function noteUntriedFile({ ledger, entry, result: { finding, reason, file }, fact: { by, at } }: CheckedKey): void {
+function noteUntriedFile({ ledger, entry, result: { finding, reason, file }, fact }: CheckedKey): void {
   const conversion = file === undefined ? undefined : ledger.files.stateOf(file);
-  const isConvertedSince = conversion?.state === 'done' && conversion.at > at;
-  entry.untriedFile = finding === 'untried-data' && !isConvertedSince ? { by, at, finding, reason } : undefined;
+  const isConvertedSince = conversion?.state === 'done' && outranks(conversion, fact);
+  entry.untriedFile = finding === 'untried-data' && !isConvertedSince ? { ...fact, finding, reason } : undefined;
 }
 
 function noteObjection(checked: CheckedKey): void {
@@ -113,14 +120,14 @@ function noteObjection(checked: CheckedKey): void {
   const isWaiting = lacksStatement(cause) || finding === 'open-trust' || finding === 'other-format';
   const isObjecting = !isDoneSince(checked) && !isCleared(result) && !isWaiting;
   entry.objection = isObjecting
-    ? { by: fact.by, at: fact.at, finding, reason, cause, lost, changed, blocked, file, needsNewStatement }
+    ? { ...fact, finding, reason, cause, lost, changed, blocked, file, needsNewStatement }
     : undefined;
 }
 
 /** True if a later run has done what the check has missed, or if its file is no longer listed. */
 function isDoneSince({ ledger, entry, result: { finding, file }, fact }: CheckedKey): boolean {
-  const isLater = (run: { readonly state: string; readonly at: number } | undefined): boolean =>
-    run?.state === 'done' && run.at > fact.at;
+  const isLater = (run: (Moment & { readonly state: string }) | undefined): boolean =>
+    run?.state === 'done' && outranks(run, fact);
   if (file === undefined) return entry.outcomes.some(isLater);
   // A run that only switches the key off does nothing for a file that needs it.
   return !isStillListed(ledger, entry, ledger.files.pathOf(file), finding) || isLater(ledger.files.stateOf(file));

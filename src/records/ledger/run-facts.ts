@@ -17,6 +17,15 @@ import { markText } from '../../primitives/keys/run-mark.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import type { LeftWrappingKey } from '../journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
+import {
+  EARLIER_RELEASE,
+  isAtLeast,
+  type Moment,
+  outranks,
+  type Position,
+  prevailing,
+  rankOf,
+} from '../order/moment.ts';
 import { pinnedDocument } from '../plans/digest.ts';
 import { factLines, isUnwrittenManifest, namedDifferences, onlyCompletesCopy } from '../plans/facts.ts';
 import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plans/model.ts';
@@ -24,8 +33,16 @@ import { rewritesRequests } from '../plans/rewriting.ts';
 import { workOf } from '../plans/work.ts';
 import { addArrival } from './arrival-facts.ts';
 import type { Consent } from './current-migration.ts';
-import { correctsClock, isOff, type KeyEntry, newer, viewOf } from './entry.ts';
-import type { Arrival, Dated, Outcome, SwitchOff, UnusedStatement, Witness } from './facts.ts';
+import { isOff, type KeyEntry, viewOf } from './entry.ts';
+import {
+  type Arrival,
+  type Dated,
+  isMissing,
+  type Outcome,
+  type SwitchOff,
+  type UnusedStatement,
+  type Witness,
+} from './facts.ts';
 import { type Ending, endingOf, type KeyItem } from './item-ending.ts';
 import { type Ledger, Sightings } from './ledger.ts';
 import type { FilePlace, SeenRow } from './listed-files.ts';
@@ -33,6 +50,7 @@ import type { MovedManifest } from './moved-manifest.ts';
 import { addProofOfStep, endPairProof } from './pair-proofs.ts';
 import { addPreparedKey } from './prepared-keys.ts';
 import { objectName } from './record-facts.ts';
+import { noteRun, plannedMoment, type RunMoments } from './run-moments.ts';
 
 export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> {
   readonly leftovers?: readonly { readonly object: string }[];
@@ -43,8 +61,7 @@ export interface RecordedRun extends Pick<Journal, 'run' | 'items' | 'entries'> 
   /** False if the run can still be resumed or cancelled. */
   readonly isOver: boolean;
   readonly isRollback: boolean;
-  /** Milliseconds since the epoch. */
-  readonly startedAt: number;
+  readonly moments: RunMoments;
 }
 
 /** Runs must be added from the oldest to the newest. The items are not kept, because they would double the memory. */
@@ -80,7 +97,7 @@ function hashNamedIn(plan: PlanHead): string | undefined {
 
 export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   run,
-  plannedAt: Date.parse(plan.createdAt),
+  planned: plannedMoment(plan),
   salt: plan.salt,
   devices: plan.devices,
   prefix: typeof plan.inputs.prefix === 'string' ? plan.inputs.prefix : undefined,
@@ -150,11 +167,13 @@ class RunFacts {
   readonly #record: RecordedRun;
   readonly #by: Witness;
   readonly #sightings: Sightings;
-  readonly #plannedAt: number;
+  readonly #planned: Dated;
+  /** Stands in for the positions that a run of an earlier release lacks. */
+  readonly #earlierPosition: Position;
   /** The steps for each item, by the fact that they establish. */
   readonly #lines = new Map<Fact, readonly PlanStepLine[]>();
-  /** Maps the index of an item to the time at which its key was destroyed. */
-  readonly #destroyed = new Map<number | null, number>();
+  /** Maps the index of an item to the moment at which its key was destroyed. */
+  readonly #destroyed = new Map<number | null, Dated>();
   readonly #compared = new Map<number | null, Fingerprint>();
   /** Maps the ids of the steps that switch off uses to the indexes of the items for which they have begun. */
   readonly #switched = new Map<string, Set<number | null>>();
@@ -180,7 +199,7 @@ class RunFacts {
   readonly #statement: string | undefined;
 
   constructor(ledger: Ledger, record: RecordedRun, moved: MovedManifest | null = null) {
-    const { run, plan } = record;
+    const { run, plan, moments } = record;
     this.#moved = moved;
     for (const device of plan.devices) ledger.noteName(device);
     const migration = migrationOf(plan);
@@ -188,14 +207,15 @@ class RunFacts {
     this.#ledger = ledger;
     this.#record = record;
     this.#sightings = new Sightings(ledger);
-    // A plan file can be older than its run.
-    this.#plannedAt = Math.min(Date.parse(plan.createdAt), record.startedAt);
-    ledger.followRenames(this.#plannedAt);
     this.#statement = statementIn(plan.inputs);
     this.#by = witnessOf(run, plan);
+    this.#planned = { by: this.#by, ...moments.planned };
+    ledger.followRenames(rankOf(this.#planned));
+    this.#earlierPosition = ledger.positions.ofEarlierRun(moments.started.at);
+    noteRun(ledger.positions, moments);
+    for (const moment of moments.work) ledger.noteRecord(moment);
     ledger.runMarks.push(markText(run, 'run'), markText(run, 'item'));
     for (const { locator } of record.wrappingKeys ?? []) ledger.wrappingKeys.push(locator);
-    ledger.knownAt = Math.max(ledger.knownAt, record.startedAt);
     if (LASTING.some((fact) => this.#has(fact))) ledger.lastingRuns.add(run);
     if (migration !== undefined && !record.isRollback) this.#addTransfers(migration);
     this.#addFolders();
@@ -206,17 +226,26 @@ class RunFacts {
   addItem(stored: StoredItem): void {
     const { source } = stored.item;
     const ending = endingOf(stored);
-    const { run, startedAt, isRollback } = this.#record;
-    // A rollback records the items that it keeps once more, but does not prove them again. So they get the time at
+    const { run, moments, isRollback } = this.#record;
+    // A rollback records the items that it keeps once more, but does not prove them again. So they get the moment at
     // which the run started.
-    const at = stored.at === null || (isRollback && ending === 'done') ? startedAt : stored.at;
-    this.#ledger.knownAt = Math.max(this.#ledger.knownAt, stored.at ?? 0);
+    const fact = isRollback && ending === 'done' ? { by: this.#by, ...moments.started } : this.#factOf(stored);
     if (ending === 'done' && !this.#has('packed') && !this.#has('trial')) this.#ledger.lastingRuns.add(run);
     const isFound = this.#confirmed.has(stored.item.index) && (ending === 'done' || ending === 'rolled-back');
-    if (source.kind === 'file') this.#addFile(stored, source, isFound ? 'found' : ending, at);
-    else if (isObjectClass(source.record.class)) this.#addObject(source.record, ending, at);
-    else if (this.#has('service-material')) this.#noteService(targetKeyOf(stored)?.locator, { by: this.#by, at });
-    else this.#addKey(stored, source.record, ending, { by: this.#by, at });
+    if (source.kind === 'file') this.#addFile(stored, source, isFound ? 'found' : ending, fact);
+    else if (isObjectClass(source.record.class)) this.#addObject(source.record, ending, fact);
+    else if (this.#has('service-material')) this.#noteService(targetKeyOf(stored)?.locator, fact);
+    else this.#addKey(stored, source.record, ending, fact);
+  }
+
+  /** For an entry of the journal, or for the state of an item. */
+  #factOf({ at, seq = 0, position: own }: Pick<StoredItem, 'at' | 'seq' | 'position'>): Dated {
+    const { moments } = this.#record;
+    if (at === null) return { by: this.#by, ...moments.started };
+    const position = own ?? moments.positionAt(seq);
+    const fact = { by: this.#by, at, position: position === EARLIER_RELEASE ? this.#earlierPosition : position };
+    this.#ledger.positions.note(fact);
+    return fact;
   }
 
   finish(): void {
@@ -230,8 +259,7 @@ class RunFacts {
     const isAlone = plan.devices.length === 1 && workOf(plan).kind === 'destroy';
     const earlier = isAlone ? this.#ledger.devices.get(device.serial)?.by : undefined;
     const known = this.#ledger.noteDevice(device, earlier ?? this.#by, this.#isLeaving(device));
-    const counted = { by: this.#by, at: this.#plannedAt, keys: inventory.keys };
-    known.counted = correctsClock(counted, known.counted?.at ?? 0) ? counted : newer(known.counted, counted);
+    known.counted = prevailing(known.counted, { ...this.#planned, keys: inventory.keys });
   }
 
   #addLists(): void {
@@ -300,7 +328,7 @@ class RunFacts {
 
   /** Steps that run once can generate the pair of a folder, or a key whose material they give to a service. */
   #addResultsOfPrepare(): void {
-    const { run, plan, state, startedAt, entries } = this.#record;
+    const { run, plan, state, moments, entries } = this.#record;
     const isOpening = factLines(plan.prepare, 'opener').length > 0;
     const [service] = this.#devicesOf(factLines(plan.prepare, 'service-copy'));
     if (!isOpening && service === undefined) return;
@@ -316,7 +344,7 @@ class RunFacts {
           locator,
           device,
           path,
-          since: startedAt,
+          since: moments.started.at,
           publicKey: String(outputs.spki_sha256),
           destroyedBy,
         };
@@ -327,7 +355,7 @@ class RunFacts {
           locator.class === 'secret' &&
           locator.serial !== service.serial
         )
-          this.#noteService(locator, { by: this.#by, at: startedAt }, service.name);
+          this.#noteService(locator, { by: this.#by, ...moments.started }, service.name);
         if (destroyedBy === null) this.#ledger.lastingRuns.add(run);
       }
     }
@@ -353,8 +381,9 @@ class RunFacts {
       const isRemoved = isFromFile ? isRemovedFromFile : NEVER;
       this.#stated.set(entry.call.item, { fingerprint: fingerprint ?? undefined, logPosition, logStart, isRemoved });
     }
-    for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
-      if (entry.kind === 'outcome' && entry.result === 'applied') this.#destroyed.set(entry.call.item, at);
+    for (const { entry, at, seq } of entries({ kinds: ['outcome'], scopes, steps: ids('destroyed') }))
+      if (entry.kind === 'outcome' && entry.result === 'applied')
+        this.#destroyed.set(entry.call.item, this.#factOf({ at, seq }));
     for (const { entry } of entries({ kinds: ['intent', 'outcome'], scopes, steps: ids('successor') }))
       if (entry.kind === 'intent') this.#generating.add(entry.call.item);
       else if (entry.kind === 'outcome' && entry.result === 'not-applied') this.#generating.delete(entry.call.item);
@@ -374,16 +403,17 @@ class RunFacts {
       const { alias } = (entry.kind === 'outcome' && entry.outputs) || {};
       if (entry.kind === 'outcome' && typeof alias === 'string') this.#aliases.set(entry.call.item, alias);
     }
-    const certified = new Map<string, number>();
-    for (const { entry, at } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
+    const certified = new Map<string, Dated>();
+    for (const { entry, at, seq } of entries({ kinds: ['outcome'], scopes, steps: ids('certificate') })) {
       const { id } = ((entry.kind === 'outcome' && entry.outputs?.imported) || {}) as { readonly id?: string };
-      for (const { serial } of this.#devicesOf(this.#linesOf('certificate'))) certified.set(`${serial}/${id}`, at);
+      for (const { serial } of this.#devicesOf(this.#linesOf('certificate')))
+        certified.set(`${serial}/${id}`, this.#factOf({ at, seq }));
     }
     if (certified.size === 0) return;
     for (const key of this.#ledger.keys()) {
       const { serial, id } = key.successor?.locator ?? {};
-      const at = certified.get(`${serial}/${id}`);
-      if (at !== undefined) key.certificate = newer(key.certificate, { by: this.#by, at, isMissing: false });
+      const fact = certified.get(`${serial}/${id}`);
+      if (fact !== undefined) key.certificate = prevailing(key.certificate, { ...fact, isMissing: false }, isMissing);
     }
   }
 
@@ -396,7 +426,7 @@ class RunFacts {
     const entry = this.#ledger.entryOf(key);
     entry.service = { ...fact, name: name ?? 'the key service' };
     // The run has generated the key, so it has seen it.
-    entry.seenAt = Math.max(entry.seenAt, fact.at);
+    entry.seen = prevailing(entry.seen, fact);
     this.#ledger.hasServices = true;
   }
 
@@ -404,7 +434,7 @@ class RunFacts {
     stored: StoredItem,
     source: Extract<StoredItem['item']['source'], { kind: 'file' }>,
     ending: Ending,
-    at: number,
+    { at, position }: Moment,
   ): void {
     const { files } = this.#ledger;
     const { run, plan } = this.#record;
@@ -431,7 +461,7 @@ class RunFacts {
     const place = isDone ? reached : ending === 'rolled-back' ? undone : before;
     const state = isDone ? 'done' : ending === 'failed' ? 'failed' : 'open';
     if (isDone && row !== undefined && this.#has('result')) this.#noteResult(path, row);
-    files.note(path, { run, at, label: stored.item.label, place: isData ? place : null, state });
+    files.note(path, { run, at, position, label: stored.item.label, place: isData ? place : null, state });
   }
 
   /** The record beside the file names the key more exactly, but people can delete that record. */
@@ -443,22 +473,25 @@ class RunFacts {
       this.#ledger.files.noteResult(path, { serial: target.serial, name: sharedText(name), from });
   }
 
-  #addObject({ locator }: KeyRecord, ending: Ending, at: number): void {
+  #addObject({ locator }: KeyRecord, ending: Ending, fact: Dated): void {
     const { serial, class: kind, id, label, uniqueId = null } = locator;
     if (!isObjectClass(kind) || !this.#has('object-copy') || ending === 'pending' || ending === 'left-out') return;
     const { objectCopies } = this.#ledger;
     const name = objectName(serial, { kind, id, label, digest: uniqueId });
-    const copy = { by: this.#by, at, holds: ending === 'done' || ending === 'found' };
-    objectCopies.set(name, newer(objectCopies.get(name), copy));
+    const copy = { ...fact, holds: ending === 'done' || ending === 'found' };
+    objectCopies.set(
+      name,
+      prevailing(objectCopies.get(name), copy, ({ holds }) => !holds),
+    );
   }
 
   #addKey(stored: StoredItem, record: KeyRecord, ending: Ending, fact: Dated): void {
     const view = { ...viewOf(record), locator: compactLocator(record.locator) };
-    const entry = this.#sightings.entryOf(view, this.#plannedAt);
+    const entry = this.#sightings.entryOf(view, this.#planned);
     if (entry === undefined) return;
     const { plan } = this.#record;
     const { kind } = workOf(plan);
-    entry.see(view, { by: this.#by, at: this.#plannedAt }, kind === 'retire');
+    entry.see(view, this.#planned, kind === 'retire');
     const device = plan.devices.find(({ serial }) => serial === record.locator.serial);
     // Plans of earlier releases have no inventory.
     if (plan.inventory === undefined && device !== undefined && this.#countsKeys(device))
@@ -469,7 +502,7 @@ class RunFacts {
       return;
     }
     if (entry.arrivals.length > 0 && hasKeptItsCopy(this.#record, stored)) return;
-    if (stored.item.refutes) entry.lose(plan.devices, this.#plannedAt);
+    if (stored.item.refutes) entry.lose(plan.devices, this.#planned);
     addPreparedKey(entry, stored.item);
     this.#addArrival(item);
     this.#addFiles(item);
@@ -477,7 +510,7 @@ class RunFacts {
     if (this.#saysHowItEnded(item)) {
       const state = OUTCOMES[ending];
       const reason = state === 'done' ? null : (stored.reason ?? stored.error?.message ?? null);
-      entry.end({ by: fact.by, at: fact.at, item: stored.item.key, state, reason });
+      entry.end({ by: fact.by, at: fact.at, position: fact.position, item: stored.item.key, state, reason });
     }
   }
 
@@ -518,14 +551,14 @@ class RunFacts {
       targets: receivers.filter(({ serial }) => serial !== record.locator.serial),
       serviceLines: this.#linesOf('service-copy'),
       run: this.#record,
-      plannedAt: this.#plannedAt,
+      planned: this.#planned,
       mayHaveGenerated: this.#generating.has(stored.item.index),
       alias: this.#aliases.get(stored.item.index),
     });
     if (arrival !== 'successor') return;
     this.#addRequest(entry, stored);
     if (ending === 'done' && this.#has('certificate-request'))
-      entry.certificate = newer(entry.certificate, { by: fact.by, at: fact.at, isMissing: true });
+      entry.certificate = prevailing(entry.certificate, { ...fact, isMissing: true }, isMissing);
   }
 
   /** Adds the facts about files that hold the key: packages, folders, and the receipts and trials for them. */
@@ -536,18 +569,12 @@ class RunFacts {
     if (isDone && this.#has('trial')) entry.trial = fact;
     if (ending === 'failed' && this.#has('trial')) entry.trial = undefined;
     // The receipt that an earlier run has read is no longer there, or does not count for this key.
-    if (ending === 'left-out' && this.#has('receipt') && entry.receipt !== undefined && entry.receipt.at <= fact.at)
-      entry.receipt = undefined;
+    if (ending === 'left-out' && this.#has('receipt') && !outranks(entry.receipt, fact)) entry.receipt = undefined;
     const [folder] = this.#devicesOf(this.#linesOf('packed'));
     if (folder === undefined) return;
-    if (ending === 'rolled-back' || stored.wasMigrated) entry.lose([folder], fact.at, 'deleted');
+    if (ending === 'rolled-back' || stored.wasMigrated) entry.lose([folder], fact, 'deleted');
     if (!isDone) return;
-    if (
-      ending === 'done' &&
-      entry.receipt !== undefined &&
-      entry.receipt.at < fact.at &&
-      !this.#ledger.folders.get(folder.serial)?.isBackup
-    )
+    if (ending === 'done' && !isAtLeast(entry.receipt, fact) && !this.#ledger.folders.get(folder.serial)?.isBackup)
       entry.receipt = undefined;
     const earlier = entry.packings.find(({ locator, state }) => locator.serial === folder.serial && state === 'holds');
     if (ending === 'found' && earlier !== undefined) return;
@@ -568,26 +595,29 @@ class RunFacts {
     const { plan } = this.#record;
     const { index, gate, trust, isTrustOpen = false } = stored.item;
     const isDone = ending === 'done' || ending === 'found';
-    const destroyedAt = this.#destroyed.get(index);
-    if (destroyedAt !== undefined) {
-      entry.destroyed = { by: fact.by, at: destroyedAt };
+    const destroyed = this.#destroyed.get(index);
+    if (destroyed !== undefined) {
+      entry.destroyed = destroyed;
       this.#ledger.folders.noteDestroyed(entry.locator, this.#record.run);
       this.#ledger.lastingRuns.add(this.#record.run);
     }
     if (this.#statement !== undefined && (isDone || ending === 'rolled-back'))
-      entry.statement = newer(entry.statement, {
-        by: fact.by,
-        at: fact.at,
-        text: isDone ? this.#statement : null,
-        migration: plan.typedInputs?.includes('elsewhere') ? undefined : migrationOf(plan),
-      });
-    if ((trust !== undefined || isTrustOpen) && (isDone || destroyedAt !== undefined))
-      entry.trust = newer(entry.trust, { by: fact.by, at: fact.at, isOpen: isTrustOpen, statement: trust });
+      entry.statement = prevailing(
+        entry.statement,
+        {
+          ...fact,
+          text: isDone ? this.#statement : null,
+          migration: plan.typedInputs?.includes('elsewhere') ? undefined : migrationOf(plan),
+        },
+        ({ text }) => text === null,
+      );
+    if ((trust !== undefined || isTrustOpen) && (isDone || destroyed !== undefined))
+      entry.trust = prevailing(entry.trust, { ...fact, isOpen: isTrustOpen, statement: trust }, ({ isOpen }) => isOpen);
     // The gate accepts a successor only with its certificate.
     if (gate === 'proven' && entry.certificate?.isMissing)
-      entry.certificate = newer(entry.certificate, { by: fact.by, at: this.#plannedAt, isMissing: false });
+      entry.certificate = prevailing(entry.certificate, { ...this.#planned, isMissing: false }, isMissing);
     const fingerprint = this.#compared.get(index);
-    if (fingerprint !== undefined) entry.compared = newer(entry.compared, { by: fact.by, at: fact.at, fingerprint });
+    if (fingerprint !== undefined) entry.compared = prevailing(entry.compared, { ...fact, fingerprint });
     if (this.#stated.has(index)) this.#addUnused(item);
     else this.#addSwitches(item);
     this.#addPairProof(item);
@@ -623,7 +653,7 @@ class RunFacts {
     // A key that has passed the gate of the run has given its proof, even if the device then refuses to switch it off.
     const hasPassed =
       ending === 'done' || ending === 'found' || (ending === 'failed' && this.#compared.has(stored.item.index));
-    if (hasPassed && stored.item.gate === 'proven') addProofOfStep(entry, record, { by: fact.by, at: this.#plannedAt });
+    if (hasPassed && stored.item.gate === 'proven') addProofOfStep(entry, record, this.#planned);
     // After the rollback of step 2, a key that has signed its proof still cannot sign.
     const isUsable = isFirstStep ? record.attributes.sign === true : !entry.everUses.includes('sign');
     if (ending === 'rolled-back' && isUsable && provingUses(record).length > 0) endPairProof(entry, fact);
@@ -634,7 +664,8 @@ class RunFacts {
     const stated = this.#stated.get(index);
     if (stated === undefined || text === undefined || (ending !== 'done' && ending !== 'rolled-back')) return;
     const state = { isWithdrawn: ending === 'rolled-back', isOver: this.#record.isOver };
-    entry.unused = newer(entry.unused, { ...fact, ...stated, ...state, text: sharedText(text) });
+    const unused = { ...fact, ...stated, ...state, text: sharedText(text) };
+    entry.unused = prevailing(entry.unused, unused, ({ isWithdrawn }) => isWithdrawn);
     const { logPosition, logStart } = stated;
     if (logPosition !== undefined)
       this.#ledger.noteLoggedStatement(entry.locator.serial, { text, logPosition, logStart });
@@ -647,22 +678,22 @@ class RunFacts {
     return hasOthers && !lines.some(({ id }) => this.#switched.get(id)?.has(item.index));
   }
 
-  #addSwitches({ entry, stored, ending, fact }: KeyItem): void {
+  #addSwitches({ entry, stored, ending }: KeyItem): void {
     const isDone = ending === 'done' || ending === 'found';
     for (const [name, field] of Object.entries(SWITCHES)) {
       if (!this.#has(name as Fact) || (!isDone && ending !== 'rolled-back')) continue;
       if (ending !== 'found' && this.#lacksSwitch(name as Fact, stored)) continue;
-      const at = stored.at ?? fact.at;
+      const fact = this.#factOf(stored);
       // An earlier run knows since when the uses are off, unless a record shows that they were on again meanwhile.
       if (ending === 'found' && isOff(entry[field])) {
-        const found = { by: fact.by, at, state: 'found', isOver: this.#record.isOver } as const;
+        const found = { ...fact, state: 'found', isOver: this.#record.isOver } as const;
         if (field === 'decryption') entry.foundOff = [...(entry.foundOff ?? []), found];
         continue;
       }
       // Step 2 finds nothing to do for a key that only signs. After a rollback of step 1, that key is in use again.
-      if (ending === 'found' && entry.encryption?.state === 'restored' && entry.encryption.at > at) continue;
+      if (ending === 'found' && entry.encryption?.state === 'restored' && !isAtLeast(fact, entry.encryption)) continue;
       const state: SwitchOff['state'] = ending === 'done' ? 'off' : ending === 'found' ? 'found' : 'restored';
-      entry[field] = newer(entry[field], { by: fact.by, at, state, isOver: this.#record.isOver });
+      entry[field] = prevailing(entry[field], { ...fact, state, isOver: this.#record.isOver }, (step) => !isOff(step));
     }
   }
 }

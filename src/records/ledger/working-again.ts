@@ -18,10 +18,19 @@ export function workingAgainNote(device: string, keys: readonly (KeyRecord | Key
 /** The record is a refusal. It names no other device, so it denies no copy. */
 export async function recordWorking(
   home: string,
-  { device: { name, adapter, serial }, keys, at }: Sighting,
+  { device: { name, adapter, serial }, keys, at, position }: Sighting,
 ): Promise<void> {
   const device = { name, adapter, serial };
   const lines = keys.map((key) => ({ key: viewOf(key), isCertified: false }));
-  const head = { kind: 'refusal', at, device, others: [], salt: '', isComplete: false, total: lines.length } as const;
+  const head = {
+    kind: 'refusal',
+    at,
+    position,
+    device,
+    others: [],
+    salt: '',
+    isComplete: false,
+    total: lines.length,
+  } as const;
   await writeRecord(home, head, lines, JSON.stringify(keys[0]?.locator));
 }

@@ -11,6 +11,7 @@ import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type RecordedKey, shownName } from '../../primitives/keys/key-record.ts';
 import type { KmsUsage } from '../../primitives/keys/kms-usage.ts';
 import type { Trial } from '../../primitives/keys/trial.ts';
+import type { Position } from '../order/moment.ts';
 import type { ItemCause, StoredWarnings } from './causes.ts';
 import { type CountedEffect, type ItemEffect, newKeysOf } from './effects.ts';
 import type { Listing } from './key-list.ts';
@@ -253,6 +254,8 @@ export interface PlanHead extends StoredWarnings {
   readonly effects?: readonly CountedEffect[];
   readonly version: string;
   readonly createdAt: string;
+  /** The digest does not cover it. Absent in plans of releases up to 0.7.0. */
+  readonly position?: Position;
   /**
    * How many keys the source device had, without public keys. Absent for plans over files, and in plans of earlier
    * releases.

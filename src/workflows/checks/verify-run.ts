@@ -43,6 +43,7 @@ import type { Mark, Witness } from '../../records/ledger/facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { witnessOf } from '../../records/ledger/run-facts.ts';
 import { workingAgainNote, worksAgain } from '../../records/ledger/working-again.ts';
+import type { Position } from '../../records/order/moment.ts';
 import { readReason, storedReason } from '../../records/plans/causes.ts';
 import { factLines } from '../../records/plans/facts.ts';
 import { itemName, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
@@ -99,6 +100,7 @@ const BATCH = 256;
 export async function* verifyRun(options: VerifyOptions): AsyncIterable<VerifiedItem> {
   const { journal, devices, isRecorded } = options;
   const verifying = verifyingOf(options);
+  const position = options.ledger?.positions.next().position;
   let counts: VerifiedCounts = NONE_VERIFIED;
   const repeated = new Map<number, KeyferryError>();
   const observer = { notice: options.notice ?? (() => undefined) };
@@ -112,14 +114,14 @@ export async function* verifyRun(options: VerifyOptions): AsyncIterable<Verified
     for await (const { stored, compared } of inOrder(comparables(verifying), keysAtOnce(devices.values()), compare)) {
       const verified = { ...compared, error: repeated.get(stored.item.index) ?? compared.error };
       counts = countVerdict(counts, verified);
-      if (isRecorded) noteVerdict(journal, stored, verified);
+      if (isRecorded) noteVerdict(journal, stored, verified, position);
       yield verified;
     }
   } finally {
     await recordWorkingSources(verifying);
   }
   const result = counts.different === 0 ? 'passed' : 'failed';
-  if (isRecorded) await journal.append({ kind: 'check', name: VERIFY_CHECK, result, detail: counts });
+  if (isRecorded) await journal.append({ kind: 'check', name: VERIFY_CHECK, result, detail: counts, position });
 }
 
 /** No step of a playbook can correct a lost use or restriction, or a source key with other material. */
@@ -147,7 +149,7 @@ export async function keepLastingFailure(
 async function recordWorkingSources({ working: keys, plan, ledger, notice }: Verifying): Promise<void> {
   const device = plan.devices.find(({ serial }) => serial === keys[0]?.locator.serial);
   if (device === undefined) return;
-  await ledger?.project.recordWorking({ device, keys, at: Date.now() });
+  await ledger?.project.recordWorking({ device, keys, ...ledger.positions.next() });
   notice?.(workingAgainNote(device.name, keys));
 }
 
@@ -271,7 +273,7 @@ export function countVerdict(counts: VerifiedCounts, item: VerifiedItem): Verifi
 }
 
 /** Writes an entry only if the state of the key changes, or if the key is still missing or different. */
-function noteVerdict(journal: Journal, stored: StoredItem, verified: VerifiedItem): void {
+function noteVerdict(journal: Journal, stored: StoredItem, verified: VerifiedItem, position?: Position): void {
   const { error } = verified;
   const isFailure = verdictOf(verified) === 'different';
   if (!isFailure && stored.state !== 'needs-attention') return;
@@ -289,6 +291,7 @@ function noteVerdict(journal: Journal, stored: StoredItem, verified: VerifiedIte
     verification: verified.verification,
     error: error?.toRecord() ?? null,
     ...(isFailure ? { wasMigrated: true } : {}),
+    ...(position && { position }),
   });
 }
 

@@ -125,7 +125,11 @@ export class RunContext implements RunBasis {
       judgeRetirement: (key, days) => judgeRetirement(key, { ledger, days, now: this.clock.now() }),
       noteIfWorking: async (key, { description, settings: { name } }) => {
         if (!worksAgain(key, ledger)) return;
-        await ledger.project.recordWorking({ device: { ...description, name }, keys: [key], at: this.clock.now() });
+        await ledger.project.recordWorking({
+          device: { ...description, name },
+          keys: [key],
+          ...ledger.positions.next(),
+        });
       },
     });
     this.isResumed = isResumed;

@@ -2,6 +2,7 @@
  * Works on one run in this process: drives the state machine of the run, carries out its effects, and returns the
  * result.
  */
+
 import { hostname } from 'node:os';
 import { allOf } from '../../device/in-parallel.ts';
 import { writesFile } from '../../plan/steps/file-steps.ts';
@@ -9,6 +10,7 @@ import { lockedDevices } from '../../plan/steps/routes.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { RunEnding } from '../../records/journal/entry.ts';
 import type { InboxMessage } from '../../records/journal/owned-run.ts';
+import { momentsOf, noteRun } from '../../records/ledger/run-moments.ts';
 import { verbsOf } from '../../records/plans/work.ts';
 import type { GateKeeper } from '../calls/approval-gate.ts';
 import { Suspension, suspensionOf } from '../calls/suspension.ts';
@@ -156,7 +158,11 @@ export class RunOwner {
       const { manufacturer, model, firmware } = description;
       return { role, manufacturer, model, firmware };
     });
-    await journal.append({ kind: 'owner', event: 'started', ...this.#run.introduce(), devices: models, ...file });
+    const { positions } = options.ledger;
+    // The ledger may lack the plan, or the last work of another machine on this run.
+    noteRun(positions, momentsOf(journal));
+    const session = { ...this.#run.introduce(), devices: models, ...file, position: positions.next().position };
+    await journal.append({ kind: 'owner', event: 'started', ...session });
   }
 
   async #enter(state: string, why = this.#error?.message ?? null): Promise<void> {

@@ -1,8 +1,11 @@
 /** Finds a key that a run has changed, and that somebody has renamed since. */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import { followRenamedKeys } from '../../gate/renamed-keys.ts';
 import { compactRecord } from '../../primitives/keys/compact-record.ts';
 import { type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { plannedMoment } from '../../records/ledger/run-moments.ts';
+import { rankOf } from '../../records/order/moment.ts';
 import type { GatedRun } from './pass-gate.ts';
 
 /** Maps the former name of each key to which only a hint leads to its present name. */
@@ -19,7 +22,7 @@ export async function presentNameOf(run: GatedRun, holder: BoundDevice, planned:
   SEARCHES.set(holder, search);
   search.catch(() => SEARCHES.delete(holder));
   const doubts = await search;
-  const known = run.gate.ledger.renames.presentName(planned, Date.parse(run.plan.createdAt));
+  const known = run.gate.ledger.renames.presentName(planned, rankOf(plannedMoment(run.plan)));
   const present = doubts.get(locatorName(known)) ?? known;
   const isRenamed = present.serial === holder.description.serial && locatorName(present) !== locatorName(planned);
   return isRenamed ? { ...present, fingerprint: planned.fingerprint } : null;

@@ -22,10 +22,12 @@ import {
   type Locator,
   locatorName,
 } from '../../primitives/keys/key-record.ts';
-import { isOff, type KeyEntry, newer } from '../../records/ledger/entry.ts';
+import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
 import type { SwitchOff, Witness } from '../../records/ledger/facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { plannedMoment } from '../../records/ledger/run-moments.ts';
+import { outranks, prevailing, rankOf } from '../../records/order/moment.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -164,7 +166,7 @@ function whyRetired(run: GatedRun, { names }: ChangedKey, history: AttributeHist
     if (entry === undefined || !concernsStep1) return outOfService(entry)?.by;
     return outOfService(entry)?.by ?? (isOff(entry.encryption) ? entry.encryption.by : firstStepBeside(entry, run));
   };
-  const plannedAt = Date.parse(run.plan.createdAt);
+  const plannedAt = rankOf(plannedMoment(run.plan));
   const concerned = (isRenaming(history) ? names.slice(1) : names).map((name) =>
     gate.ledger.renames.presentName(name, plannedAt),
   );
@@ -182,7 +184,7 @@ function firstStepBeside(entry: KeyEntry, { gate: { ledger }, plan }: GatedRun):
   const steps = FIRST_STEPS.get(ledger) ?? newestFirstSteps(ledger);
   FIRST_STEPS.set(ledger, steps);
   const step = steps.get(entry.locator.serial);
-  return step !== undefined && step.at > Math.max(Date.parse(plan.createdAt), entry.arrival.at) ? step.by : undefined;
+  return outranks(step, plannedMoment(plan)) && outranks(step, entry.arrival) ? step?.by : undefined;
 }
 
 /** Maps the serial number of a device to the newest step 1 that a migration has taken there. */
@@ -190,7 +192,7 @@ function newestFirstSteps(ledger: Ledger): ReadonlyMap<string, SwitchOff> {
   const steps = new Map<string, SwitchOff>();
   for (const { encryption, locator } of ledger.keys()) {
     const isOfMigration = isOff(encryption) && encryption.by.typedInputs !== undefined;
-    if (isOfMigration) steps.set(locator.serial, newer(steps.get(locator.serial), encryption));
+    if (isOfMigration) steps.set(locator.serial, prevailing(steps.get(locator.serial), encryption));
   }
   return steps;
 }

@@ -1,9 +1,11 @@
 /** Creates the records of runs from which the ledger gets its facts. */
+
 import type { Fact } from '../../../src/device/action-spec.ts';
 import type { KeyRecord } from '../../../src/primitives/keys/key-record.ts';
 import type { StoredEntry, StoredItem } from '../../../src/records/journal/journal.ts';
 import { Ledger } from '../../../src/records/ledger/ledger.ts';
 import { addRun, type RecordedRun } from '../../../src/records/ledger/run-facts.ts';
+import { EARLIER_RELEASE } from '../../../src/records/order/moment.ts';
 import type { PlanDevice, PlanHead, PlanStepLine } from '../../../src/records/plans/model.ts';
 import { aPlanHead, aPlanItem } from './report-journal.ts';
 
@@ -62,10 +64,12 @@ export function recordedRun(
   plan: Partial<PlanHead> = {},
 ): RecordedRun {
   const startedAt = n * 1000;
+  const started = { at: startedAt, position: EARLIER_RELEASE };
   const numbered = items.map((each, index) => ({ ...each, item: { ...each.item, index } }));
   const createdAt = new Date(startedAt).toISOString();
   return {
-    ...{ run: `r-${n}`, startedAt, state: 'done', isOver: true, isRollback: false },
+    ...{ run: `r-${n}`, state: 'done', isOver: true, isRollback: false },
+    moments: { planned: started, started, work: [started], confirmations: [], positionAt: () => EARLIER_RELEASE },
     plan: aPlanHead({ devices: [SOURCE, TARGET], each: [aStepLine(fact)], createdAt, ...plan }),
     items: async function* () {
       yield* numbered;

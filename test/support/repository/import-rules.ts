@@ -21,7 +21,7 @@ interface Layer {
   readonly reason: string;
 }
 
-const BASE = ['keys', 'schema', 'storage', 'encoding', 'lists', 'v8', 'errors'];
+const BASE = ['order', 'keys', 'schema', 'storage', 'encoding', 'lists', 'v8', 'errors'];
 
 const BELOW_OPERATIONS = [
   ...[
@@ -80,6 +80,7 @@ const ROOMS: Readonly<Record<string, string>> = {
   'src/operations/status/': 'status',
   'src/plan/runbook/': 'runbook',
   'src/records/ledger/': 'ledger',
+  'src/records/order/': 'order',
   'src/records/approvals/': 'approvals',
   'src/records/journal/': 'journal',
   'src/records/plans/': 'plans',
@@ -276,6 +277,7 @@ const LAYERS: Readonly<Record<string, Layer>> = {
     may: ['keys', 'schema', 'encoding', 'errors'],
     reason: 'storage is files, locks and SQLite; what they hold belongs to others',
   },
+  order: { may: [], reason: 'plans, journals and checks all have positions, so the order may know none of them' },
   encoding: { may: [], reason: 'how bytes and numbers become text does not depend on what they mean' },
   v8: { may: [], reason: 'the settings of V8 come before everything else' },
   lists: { may: [], reason: 'maps and lists do not depend on what they hold' },

@@ -38,7 +38,7 @@ import type { LeaveList } from '../../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../../records/ledger/ledger.ts';
 import { hasRemovedStatement } from '../../../records/ledger/out-of-service.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
-import type { CheckResult, ListedObject, RecordHead } from '../../../records/ledger/records.ts';
+import { type CheckResult, type ListedObject, type RecordHead, workedField } from '../../../records/ledger/records.ts';
 import { renameNotes } from '../../../records/ledger/rename-notes.ts';
 import { listedRecord } from '../../../records/plans/digest.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
@@ -101,6 +101,8 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     withRetry(clock, () => check.readKeys()),
   );
   await withRetry(clock, () => followRenamedKeys({ ledger, old, keys, hasPublicKeys: false, others }));
+  // The results have the names that this check finds for the copies, so those names come before it.
+  const [naming, { position }] = [ledger.positions.next(), ledger.positions.next()];
   for (const { statement } of [options.consent ?? {}, ...ledger.choicesOf(serial)])
     if (statement !== undefined) await recordFirstReading(options.home, { serial, statement }, keys);
   const listOf = ({ device }: BoundDevice, listSalt = decisions.salt): Promise<readonly OtherObject[] | undefined> =>
@@ -123,8 +125,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     const digests = certificates.takenBy(record.locator).map(({ digest }) => digest ?? '');
     const result = await check.judgeKey(record, digests);
     const chains = certificates.chainsOf(record.locator);
-    const { workedAt } = ledger.find(record) ?? {};
-    const object = { key: viewOf(record), isCertified: chains.length > 0, result, ...(workedAt && { workedAt }) };
+    const object = { key: viewOf(record), isCertified: chains.length > 0, result, ...workedField(ledger.find(record)) };
     const isTrustAnchor = chains.some(({ role }) => role?.isAuthority || role?.isSelfSigned);
     return check.keepIfNamed(record, isTrustAnchor ? { ...object, isTrustAnchor } : object);
   };
@@ -183,7 +184,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     adapter: description.adapter,
     serial: description.serial,
   });
-  await ledger.follow(await withRetry(clock, () => renamedCopies(objects, ledger, options)));
+  await ledger.follow(await withRetry(clock, () => renamedCopies(objects, ledger, options)), naming);
   notes.push(...renameNotes(ledger, [old, ...others].map(named)));
   const simulated = [old, ...others].flatMap(({ settings, description }) =>
     description.trust === 'simulated' ? [settings.name] : [],
@@ -193,6 +194,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const head = {
     kind: 'check',
     at,
+    position,
     ...devices,
     salt,
     isComplete,

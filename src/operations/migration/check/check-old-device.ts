@@ -19,6 +19,7 @@ import { writeRecord } from '../../../records/ledger/records.ts';
 import { consentIn } from '../../../records/ledger/run-facts.ts';
 import { returnAdvice, runsBeforeReturn } from '../../../records/ledger/way-back.ts';
 import { workingAgainNote, worksAgain } from '../../../records/ledger/working-again.ts';
+import { isAtLeast } from '../../../records/order/moment.ts';
 import { type Caller, type SessionOptions, withDevicePool } from '../../caller.ts';
 import { folderOpener } from '../../devices/folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
@@ -167,10 +168,10 @@ function refuseEmptyStandIn(checked: CheckedDevice, formerSerials: readonly stri
     [...ledger.keys()].some(
       ({ locator, destroyed }) => locator.serial === serial && ledger.isCounted(locator) && destroyed === undefined,
     );
-  const checkedAt = ledger.checks.get(checked.head.device.serial)?.at ?? 0;
+  const own = ledger.checks.get(checked.head.device.serial);
   const isNeeded = (serial: string): boolean => {
     const last = ledger.checks.get(serial);
-    return last !== undefined && last.open > 0 && last.at > checkedAt && hasKeys(serial);
+    return last !== undefined && last.open > 0 && !isAtLeast(own, last) && hasKeys(serial);
   };
   const needed = isBlank(checked) ? formerSerials.find(isNeeded) : undefined;
   if (needed === undefined) return;

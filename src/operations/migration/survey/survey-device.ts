@@ -108,14 +108,17 @@ export async function surveyDevice(
     for (const target of targets)
       routes.set(target, await routesTo(source, target, { options, ledger, onProgress: display.show, trials }));
     const keys: KeyRecord[] = [];
-    const at = Date.now();
     for await (const batch of source.device.inventory({ kcv: false }))
       display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
     await followRenamedKeys({ ledger, old: source, keys, hasPublicKeys: true, others: targets });
     // A migration brings its ledger, and its check records these keys.
     const working = knownLedger === undefined ? keys.filter((key) => worksAgain(key, ledger)) : [];
     if (working.length > 0) {
-      await recordWorking(options.home, { device: { ...source.description, name }, keys: working, at });
+      await recordWorking(options.home, {
+        device: { ...source.description, name },
+        keys: working,
+        ...ledger.positions.next(),
+      });
       await caller.notice(workingAgainNote(name, working));
     }
     for (const [index, key] of keys.entries()) keys[index] = withTypeRefusal(key, routes, ledger);

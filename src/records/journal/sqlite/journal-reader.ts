@@ -250,6 +250,8 @@ function storedItem(run: string, row: SqliteRow): StoredItem {
     verification: entry.verification ?? null,
     error: entry.error ?? null,
     at: Number(row.at),
+    seq: Number(row.seq),
+    ...(entry.position && { position: entry.position }),
     wasMigrated: entry.wasMigrated ?? false,
     isRetried: false,
   };

@@ -201,6 +201,7 @@ describe('items', () => {
         verification,
         error: null,
         at: expect.any(Number),
+        seq: 3,
         wasMigrated: false,
         isRetried: false,
       },

@@ -1,4 +1,5 @@
 /** Only newer evidence ends the objection of another computer. No database and no device takes part. */
+
 import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,6 +15,7 @@ import type { Ledger } from '../../../../src/records/ledger/ledger.ts';
 import { OtherComputers } from '../../../../src/records/ledger/other-computers.ts';
 import { type RecordHead, writeRecord } from '../../../../src/records/ledger/records.ts';
 import { sharedFolder } from '../../../../src/records/ledger/shared-folder.ts';
+import { EARLIER_RELEASE } from '../../../../src/records/order/moment.ts';
 import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const OLD: NamedDevice = { name: 'old', adapter: 'pkcs11', serial: '1' };
@@ -27,6 +29,7 @@ const DENIAL = { key: 'key', parcel: 'parcel', material: 'material', holder: DEN
 const headOf = (other: NamedDevice, at: number): RecordHead => ({
   kind: 'check',
   at,
+  position: EARLIER_RELEASE,
   device: OLD,
   others: [other],
   salt: '',
