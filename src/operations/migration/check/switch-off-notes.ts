@@ -3,6 +3,7 @@
 import { keys } from '../../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../../primitives/encoding/wording.ts';
 import { shownName } from '../../../primitives/keys/key-record.ts';
+import { hasUnknownUses } from '../../../primitives/keys/unknown-uses.ts';
 import { isCleared } from '../../../records/ledger/findings.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import {
@@ -51,7 +52,8 @@ export function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledge
   for (const object of objects) {
     if (!('key' in object) || object.key.uses.length > 0 || isCleared(object.result)) continue;
     const { finding } = object.result;
-    const { locator } = object.key;
+    const { locator, kind } = object.key;
+    if (hasUnknownUses({ type: locator.type, algorithm: kind.startsWith('other') ? undefined : kind })) continue;
     // Other objects, such as stored secrets, often have no use from the start.
     const isMissingKey = finding === 'only-here' && (locator.class === 'private' || locator.type === 'aes');
     if (
