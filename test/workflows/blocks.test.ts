@@ -202,13 +202,29 @@ describe('a run without a key to move', () => {
     expect(fixture.log.map(({ method, action }) => `${method} ${action}`)).toEqual(['perform write', 'perform write']);
   });
 
-  it('deletes at a resume what the earlier process had prepared, and prepares nothing', async () => {
-    const stopWhen = anExpression([{ kind: 'count' }], ({ counts }) => (counts?.failed ?? 0) > 0);
-    const stopping = playbook({ policy: { concurrency: 1, ramp: [{ share: 1 }], stopWhen } });
+  const stopWhen = anExpression([{ kind: 'count' }], ({ counts }) => (counts?.failed ?? 0) > 0);
+  const stopping = playbook({ policy: { concurrency: 1, ramp: [{ share: 1 }], stopWhen } });
+
+  it('does not pause for the failure of its last key, and deletes its wrapping keys', async () => {
     const fixture = fakeFixture({
       script: { 'target unwrap-key': async ({ label }) => (label === 'key-3' ? refuse() : undefined) },
     });
-    const paused = await fixture.run(stopping);
+    expect(await fixture.run(stopping)).toMatchObject({ state: 'done', exitCode: 1, counts: { failed: 1 } });
+    expect(fixture.labels('target')).toEqual(['key-1', 'key-2']);
+    expect(fixture.labels('source')).toEqual(NOTHING_LEFT);
+  });
+
+  it('deletes at a resume what the earlier process had prepared, and prepares nothing', async () => {
+    const fixture = fakeFixture({
+      script: { 'target unwrap-key': async ({ label }) => (label === 'key-3' ? refuse() : undefined) },
+    });
+    let ended = 0;
+    const itemEnded = (): void => {
+      ended += 1;
+      if (ended === 3) handle.interrupt();
+    };
+    const handle = await fixture.start(stopping, { observer: { progress() {}, notice() {}, itemEnded } });
+    const paused = await handle.result;
     expect(paused).toMatchObject({ state: 'paused', counts: { pending: 0, failed: 1 } });
     expect(fixture.labels('target')).toEqual(['key-1', 'key-2', 'wrapping', 'wrapping']);
     const before = fixture.log.length;

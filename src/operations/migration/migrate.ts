@@ -85,7 +85,8 @@ async function migrateInPool(caller: Caller, asked: MigrateOptions, callbacks: M
 async function planRunAndCheck(command: Command): Promise<Ending> {
   const { work, options, callbacks, saved, runs } = command;
   const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave);
-  runs.push(...(await resumeOwnRuns(work, (stage) => !isRetiring(stage), saved?.head.digest)));
+  const resumed = await resumeOwnRuns(work, (stage) => !isRetiring(stage), saved?.head.digest);
+  runs.push(...resumed);
   if (runs.some(({ state }) => !isOver(state))) return endingOf(command, {});
 
   const draft = await planMigration(work, options, { leave, saved, isSaving: isSaving(options) });
@@ -101,7 +102,7 @@ async function planRunAndCheck(command: Command): Promise<Ending> {
   }
   await makeFoldersOfBlocked(draft.planned);
   saved?.release();
-  return await check(command, draft);
+  return { ...(await check(command, draft)), resumed };
 }
 
 const isSaving = ({ out, wantsPlan }: MigrateOptions): boolean => out !== undefined || wantsPlan === true;
@@ -165,7 +166,7 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
 
   const hasOpenFile = checked.objects.some(({ result }) => result.file !== undefined);
   if (runs.length > 0 && !hasOpenFile) await planned.planAwaitedCutOvers();
-  const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options });
+  const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options, runs });
   const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes] };
   const ending = endingOf(command, { ...partsOf(draft), check: report, cutOverKeys: cutOverKeys || undefined });
   return { ...ending, tasksIn: remaining.tasksIn.bind(remaining), forgottenCutOvers: planned.forgottenCutOvers };

@@ -6,7 +6,7 @@ import { deletesSource } from '../../plan/steps/routes.ts';
 import { actionsOf } from '../../playbook/actions.ts';
 import type { Json, Playbook, Step } from '../../playbook/model.ts';
 import { parsePlaybookDocument } from '../../playbook/parse-playbook.ts';
-import { isRetiring, STAGES, type StageName } from '../../playbook/stages.ts';
+import { bringsObjects, isRetiring, STAGES, type StageName } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { editedCopies, readPlaybook } from '../project/named-playbook.ts';
 import { adaptersNamed } from '../project/read-devices.ts';
@@ -30,7 +30,18 @@ export async function playbookOf(
   );
   const playbook = stage === 'certificates' ? await withInheritance(work, written) : written;
   if (!isRetiring(stage)) requireKeepsKeys(playbook);
-  return await withApproval(work, playbook);
+  const isLenient = bringsObjects(stage) && playbook.file?.isShipped === true;
+  return await withApproval(work, isLenient ? await withStopForMany(work, playbook) : playbook);
+}
+
+/**
+ * A share of failures is no measure in a small run, such as the one that retries only the keys that have failed before.
+ * Its pause would keep all later stages from the other keys.
+ */
+function withStopForMany(work: Work, playbook: Playbook): Promise<Playbook> {
+  const document = playbook.document as Fields;
+  const policy = { ...(document.policy as Fields), 'stop-when': 'failed > 10' };
+  return withDocument(work, playbook, { ...document, policy });
 }
 
 /** Makes a playbook that changes a device wait for the quorum of the migration. */

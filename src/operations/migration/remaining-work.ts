@@ -4,6 +4,7 @@ import { isKind } from '../../device/adapter.ts';
 import { canCopyObjects } from '../../device/migration-abilities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
+import type { RunResult } from '../../workflows/engine.ts';
 import { unlistedTasks } from '../status/command-tasks.ts';
 import type { Context } from '../status/object-needs.ts';
 import { checkedObject, nameOfObject } from '../status/open-objects.ts';
@@ -22,6 +23,7 @@ interface Attempt extends Pick<FoundStages, 'listed' | 'versions' | 'dueRequests
   readonly planned: PlannedStages;
   readonly stageTasks: StageTasks;
   readonly given: GivenConsents;
+  readonly runs: readonly RunResult[];
 }
 
 interface OwnObject {
@@ -64,7 +66,7 @@ export class RemainingWork {
         ...unwrittenRequests(work, attempt.dueRequests),
       ],
       escrow: blockedStages(planned),
-      decision: [...missingStages(work, unexplained), ...blockedStages(planned)],
+      decision: [...missingStages(work, unexplained), ...failedRuns(attempt), ...blockedStages(planned)],
     };
   }
 
@@ -130,6 +132,14 @@ function missingStages({ from, to }: OpenMigration, objects: readonly CheckedObj
   if (hasSecretKey && isKind(from, 'vault') && isKind(to, 'kms'))
     jobs.push('moves AES and HMAC keys, so migrate those to an HSM first');
   return jobs.length === 0 ? [] : [`From ${from.adapter} to ${to.adapter}, no stage ${jobs.join(' or ')}.`];
+}
+
+function failedRuns({ runs }: Attempt): readonly string[] {
+  const { run } = runs.findLast(({ counts }) => counts.failed + counts.needsAttention > 0) ?? {};
+  if (run === undefined) return [];
+  return [
+    `For those that have failed, remove the cause that "keyferry status ${run} --items" shows, and repeat migrate.`,
+  ];
 }
 
 const blockedStages = ({ statuses }: PlannedStages): readonly string[] =>

@@ -54,6 +54,8 @@ export type Parts = Partial<Pick<MigrationDocument, Field>> & {
 export interface Ending extends Pick<Context, 'forgottenCutOvers'> {
   readonly work: OpenMigration;
   readonly parts: Parts;
+  /** The runs that the command has continued before its plan. Its own stages may have made up for their failures. */
+  readonly resumed?: readonly RunResult[];
   /** Returns the tasks that the command has found. The command waits for those that are due. */
   readonly tasksIn?: (context: Context) => readonly Task[];
   /** Only for a plan: the tasks that people will be asked for. The command does not wait for them. */
@@ -70,14 +72,15 @@ export function interruptedParts(error: unknown, runs: readonly RunResult[]): Pa
 }
 
 export async function conclude(ending: Ending): Promise<MigrationResult> {
-  const { work, parts, plan, forgottenCutOvers } = ending;
+  const { work, parts, plan, forgottenCutOvers, resumed = [] } = ending;
   const { options } = work;
   const known = await knownRuns(options.home, undefined, options);
   const migration = await followedBy(work, known.ledger);
   const found = ending.tasksIn?.({ ledger: known.ledger, migration }) ?? [];
   const own = remedied(work, mergeTasks(found, missingSignatures(parts)), migration);
   const waitingFor = waitsOf(own, migration);
-  const counting = parts.check ? parts.runs?.filter((run) => !isMadeGood(run, known.ledger)) : parts.runs;
+  const isForgiven = (run: RunResult): boolean => resumed.includes(run) && isMadeGood(run, known.ledger);
+  const counting = parts.check ? parts.runs?.filter((run) => !isForgiven(run)) : parts.runs;
   const { document, exitCode } = documentOf(work, parts, waitingFor, counting);
   const due = own.filter(({ isDue }) => isDue);
   const progress = ending.progressOf(document, due);

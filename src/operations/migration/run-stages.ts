@@ -1,5 +1,6 @@
 /** Runs the stages that the operator has confirmed, one after the other. */
 import { mkdir } from 'node:fs/promises';
+import { bringsObjects } from '../../playbook/stages.ts';
 import { fileError } from '../../primitives/storage/write-file.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import type { Task } from '../status/tasks.ts';
@@ -9,7 +10,7 @@ import type { OpenMigration } from './progress.ts';
 import { givenInputs, releaseKeys, runStage, type Stage } from './stage.ts';
 import type { Work } from './work.ts';
 
-/** A run has not ended well, or a stage lacks the signatures in `tasks`. */
+/** A run has stopped the command, or a stage lacks the signatures in `tasks`. */
 interface Stop {
   readonly tasks: readonly Task[];
 }
@@ -39,10 +40,16 @@ export async function runStages(
     if (result === null) continue;
     runs.push(result);
     releaseKeys(stage);
-    if (result.exitCode !== 0) return { tasks: [] };
+    if (result.exitCode === 0) continue;
+    if (!holdsUpOnlyItself(stage, result)) return { tasks: [] };
+    if (stage.name === 'escrow') await work.escrowGaps?.noteFailures(work.options.home, result.run);
   }
   return null;
 }
+
+/** True if the run has reached its end, and only single objects have failed. A file that fails stops the cut-over. */
+const holdsUpOnlyItself = ({ name }: Stage, { state, error }: RunResult): boolean =>
+  (bringsObjects(name) || name === 'certificates') && state === 'done' && error === null;
 
 /** `open` are the objects of this wave that a check still needs. Returns true if another check may find fewer. */
 export async function keepCertificates(work: OpenMigration, open: readonly CheckedObject[]): Promise<boolean> {

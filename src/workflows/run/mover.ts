@@ -9,11 +9,12 @@
  */
 
 import { batchSize } from '../../plan/forecast/ramp.ts';
+import { bringsObjects } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import type { Counts, ItemRange, StoredItem } from '../../records/journal/journal.ts';
 import { plannedCause, storedReason } from '../../records/plans/causes.ts';
-import type { PlanItem } from '../../records/plans/model.ts';
+import { type PlanItem, stageOf } from '../../records/plans/model.ts';
 import { Suspension } from '../calls/suspension.ts';
 import type { ItemEnd, MoveItem } from './move-item.ts';
 import type { RunContext } from './run-context.ts';
@@ -44,6 +45,8 @@ export class Mover {
   #working = 0;
   #placeFreed: (() => void) | null = null;
   #stop: Suspension | null = null;
+  /** Set if failures have stopped the run. That stop protects only the items that have not ended. */
+  #tooManyFailures: Suspension | null = null;
   #bug: unknown = null;
   #passed = 0;
   /** How many items in a row have ended badly on this machine. */
@@ -96,7 +99,17 @@ export class Mover {
     await this.#run.journal.flush();
     if (this.#bug !== null) throw this.#bug;
     if (this.#stop !== null) throw this.#stop;
+    if (this.#tooManyFailures !== null) await this.#pauseOrEnd(this.#tooManyFailures);
     if (this.#run.stop.isInterrupted) throw new Suspension('stopped', null);
+  }
+
+  /** A pause without an item to protect would only keep the wrapping keys of the run on the devices. */
+  async #pauseOrEnd(pause: Suspension): Promise<void> {
+    const { journal } = this.#run;
+    for await (const stored of journal.items(['pending'], 'plan')) if (isToMove(stored)) throw pause;
+    this.#tooManyFailures = null;
+    for await (const { item } of journal.items(['pending'], 'plan')) await this.#passBy(item);
+    await journal.flush();
   }
 
   /** Records an item that the plan does not move as skipped, with the reason from the plan. */
@@ -116,7 +129,7 @@ export class Mover {
   }
 
   #halts(): boolean {
-    return this.#stop !== null || this.#bug !== null || this.#run.stop.isDraining;
+    return (this.#stop ?? this.#tooManyFailures ?? this.#bug) !== null || this.#run.stop.isDraining;
   }
 
   async #start(item: PlanItem, isFirst: boolean): Promise<void> {
@@ -193,20 +206,23 @@ export class Mover {
       return;
     }
     const counts = this.#run.journal.counts();
-    if (isBad && isFirst && this.#run.playbook.canary === null && arrivedIn(counts) === 0) {
+    const { canary, policy } = this.#run.playbook;
+    const condition = policy.stopWhen;
+    // In a migration, one key must not hold up the others, so only the condition stops such a stage.
+    const isFirstDecisive = canary === null && (condition === null || !bringsObjects(stageOf(this.#run.plan)));
+    if (isBad && isFirst && isFirstDecisive && arrivedIn(counts) === 0) {
       const why = `the first key failed, so the run started no other keys: ${cause ?? end.state}`;
-      this.#stop ??= new Suspension('stopped', new KeyferryError('run-stopped', why));
+      this.#tooManyFailures ??= new Suspension('stopped', new KeyferryError('run-stopped', why));
     }
-    const condition = this.#run.playbook.policy.stopWhen;
     const stopping = stopCounts({ ...counts, needsAttention: counts.needsAttention - this.#untouched });
     // Only new failures count, so that a resumed run can go on. They can also come from other machines.
     const isWorse = stopping.failed > this.#failed;
     this.#failed = stopping.failed;
-    if (!isWorse || condition === null || this.#stop !== null) return;
+    if (!isWorse || condition === null) return;
     if (condition.evaluate({ inputs: this.#run.inputs, steps: {}, counts: stopping }) === true) {
       const last = cause === null ? '' : `, the last one because: ${cause}`;
       const why = `stop-when: ${condition.source} (${stopping.failed} failed${last})`;
-      this.#stop = new Suspension('stopped', new KeyferryError('run-stopped', why));
+      this.#tooManyFailures ??= new Suspension('stopped', new KeyferryError('run-stopped', why));
     }
   }
 
