@@ -92,7 +92,7 @@ export const NEEDS = {
   }),
   uses: need({
     title: 'uses, users and restrictions',
-    blocks: [...WITH_SUBSTITUTE, 'rollback'],
+    blocks: [...WITH_SUBSTITUTE, 'rollback', 'clean-up'],
     warns: ['bare-switch-off'],
     judge: uses,
   }),

@@ -31,7 +31,7 @@ export interface KeyQuestion extends Consent {
 
 export interface CopyQuestion {
   readonly loss: 'copy';
-  /** False for the clean-up after a failure, when no application can have used the copy yet. */
+  /** False for the clean-up of an item that its journal calls unfinished. That journal may be a restored one. */
   readonly isRollback: boolean;
   /** The role of the device of the source key. */
   readonly device: string;

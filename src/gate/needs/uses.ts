@@ -106,9 +106,11 @@ function usesOfSource({ context, stays, question, source }: CopyAtRisk): Answer 
       `its source key is stated to be unused, so applications need the copy; withdraw that statement first: keyferry rollback ${retirement.by.run}`,
     );
   if (lost.length === 0) return met(stays.seen(context.indexOf(question.device).bound, 'its source with all uses'));
+  const fact = `its source key can no longer ${lost.join(', ')}`;
+  if (!question.isRollback) return open('lost-use', `${fact}, so applications may depend on it`);
   const { decryption, encryption } = context.ledger.find(question.planned) ?? {};
   const remedy = wayToSwitchOn(switchingRuns(decryption, encryption));
-  return open('lost-use', `its source key can no longer ${lost.join(', ')}, so applications need the copy; ${remedy}`);
+  return open('lost-use', `${fact}, so applications need the copy; ${remedy}`);
 }
 
 export function usesLostSince(planned: KeyRecord, now: KeyRecord): readonly Usage[] {

@@ -29,27 +29,27 @@ interface CancelledRun extends StepRun, ItemRun, HistoryRun {
  */
 export async function undoItems(run: CancelledRun, prepared: Scope['steps']): Promise<ReadonlySet<number>> {
   const arrivals = new Set<number>();
+  let count = 0;
   const cancelItem = async (item: PlanItem): Promise<void> => {
     const end = await undoItem(run, item, prepared);
     if (end === 'arrived') arrivals.add(item.index);
-    else if (end !== 'undone') await parkItem(run, item.index, end.problem);
+    else if (end === 'undone') count += 1;
+    else await parkItem(run, item.index, end.problem);
   };
   const items = await begunItems(run);
   const ends = await Promise.allSettled(items.map(cancelItem));
   for (const end of ends) if (end.status === 'rejected') throw end.reason;
   listFiles(run, run.playbook.prepare, prepared);
-  const count = items.length - arrivals.size;
   if (count > 0)
     run.observer.notice(`cancelled: the unfinished work on ${count} ${count === 1 ? 'key' : 'keys'} was undone`);
   return arrivals;
 }
 
+/** `isKept`: nothing has failed, but the objects of the item may be in use. */
+export type UndoEnd = 'arrived' | 'undone' | { readonly problem: string; readonly isKept?: boolean };
+
 /** Undoes the work on an item that was begun, unless its key has arrived. */
-export async function undoItem(
-  run: CancelledRun,
-  item: PlanItem,
-  prepared: Scope['steps'],
-): Promise<'arrived' | 'undone' | { readonly problem: string }> {
+export async function undoItem(run: CancelledRun, item: PlanItem, prepared: Scope['steps']): Promise<UndoEnd> {
   const { each, afterEach } = run.playbook;
   const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
   const earlierCalls = await readEarlierCalls(run, query);
@@ -61,6 +61,7 @@ export async function undoItem(
   listFiles(run, each, context.steps);
   if (unclear !== null) return { problem: unclear };
   if (await undoSteps(run, context, afterEach)) return 'undone';
+  if (context.whyKept !== null) return { problem: context.whyKept, isKept: true };
   return { problem: 'objects that the run created for it could not be deleted' };
 }
 

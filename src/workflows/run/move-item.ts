@@ -14,9 +14,9 @@ import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import { canaryObjections } from '../checks/canary.ts';
 import { keepLastingFailure } from '../checks/verify-run.ts';
-import { undoItem } from '../cleanup/cancel.ts';
+import { type UndoEnd, undoItem } from '../cleanup/cancel.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
-import { itemContext, readSource } from '../step/item-context.ts';
+import { itemContext, readSource, SwitchedOffSource, switchedOffSource } from '../step/item-context.ts';
 import { whyNotMigrated } from '../step/later-edits.ts';
 import { explainsMissingSource, omitPassedReadings } from '../step/passed-readings.ts';
 import type { SequenceOutcome } from '../step/sequence.machine.ts';
@@ -75,9 +75,15 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       const lasting = run.generation > 1 && earlierCalls.size === 0 ? await keepLastingFailure(run, item) : null;
       if (lasting !== null) return { state: 'needs-attention', error: lasting, isUntouched: true };
       context = contextFor(item.source.kind === 'key' ? await readSource(run, item.source.record) : null);
+      // The copy that an open call has made would be given the uses that its source has now.
+      const hasOpenCall = [...earlierCalls.values()].some(({ state }) => state === 'open');
+      const switchedOff = hasOpenCall ? await switchedOffIn(run, item) : null;
+      if (switchedOff !== null) throw switchedOff;
     } catch (error) {
       if (!(error instanceof KeyferryError)) throw error;
       if (error.scope === 'run') throw suspensionOf(error);
+      if (error instanceof SwitchedOffSource)
+        return await leaveToNewPlan(run, item, error, await undoIfBegun(run, item, prepared));
       await requireDevicesAfter(error, run);
       context = contextFor(null);
       if (error.code !== 'key-not-found' || !explainsMissingSource(run, context))
@@ -96,6 +102,10 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       for (const [step, outputs] of Object.entries(context.steps))
         if (!Object.hasOwn(prepared, step)) wipeClearKeys(outputs);
     });
+    // A private key shows that it is switched off only when it is compared with its copy.
+    const isUncompared = context.failure?.code === 'capability-missing' && (verdict === 'failed' || context.whyKept);
+    const switchedOff = isUncompared ? await switchedOffIn(run, item) : null;
+    if (switchedOff !== null) return await leaveToNewPlan(run, item, switchedOff, 'arrived');
     if (context.isReplaced) await identifySuccessor(run, context);
     onAnswered();
     return await record(context, verdict, context.failure);
@@ -120,8 +130,7 @@ async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['
   if (why === null) return null;
   // The ledger of another machine may lack the runs that explain the name.
   if (edit === null && run.isHelper) return { state: 'pending', error: null, reason: why, isUntouched: true };
-  const earlierCalls = await readEarlierCalls(run, { item: item.index, steps: run.playbook.each, scopes: ['each'] });
-  const end = earlierCalls.size === 0 ? 'undone' : await undoItem(run, item, prepared);
+  const end = await undoIfBegun(run, item, prepared);
   if (end === 'arrived') {
     run.observer.notice(`${itemName(item)} had arrived before the edit, so the run finishes it, although ${why}`);
     await run.journal.flush();
@@ -129,9 +138,47 @@ async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['
   }
   // Only `migrate` makes a new plan for a skipped key.
   const isFailure = edit === null && (migration === undefined || run.isRetry);
-  const state = end !== 'undone' ? 'needs-attention' : isFailure ? 'failed' : 'skipped';
   const reason = end === 'undone' ? why : `${why}, but the run had begun it: ${end.problem}`;
   const error = isFailure ? new KeyferryError('key-stale', reason, { hint: RETRY_HINT }) : null;
+  const isSettled = end === 'undone' || (end.isKept === true && (await switchedOffIn(run, item)) !== null);
+  return await recordStay(run, item, { reason, error, isSettled });
+}
+
+const switchedOffIn = async (run: RunContext, { source }: PlanItem): Promise<SwitchedOffSource | null> =>
+  source.kind === 'key' ? await switchedOffSource(run, source.record) : null;
+
+/**
+ * The retirement of the source key has begun, so this journal may come from a backup and lack the end of the run. Only
+ * a new plan can say what the key still needs.
+ */
+async function leaveToNewPlan(
+  run: RunContext,
+  item: PlanItem,
+  error: SwitchedOffSource,
+  end: UndoEnd,
+): Promise<ItemEnd> {
+  const isSettled = typeof end === 'string' || end.isKept === true;
+  const reason = isSettled ? error.message : `${error.message}, but the run had begun it: ${end.problem}`;
+  const isPlannedAgain = run.isResumed && run.plan.migration !== undefined && !run.isRetry;
+  return await recordStay(run, item, { reason, error: isPlannedAgain ? null : error, isSettled });
+}
+
+async function undoIfBegun(run: RunContext, item: PlanItem, prepared: Scope['steps']): Promise<UndoEnd> {
+  const earlierCalls = await readEarlierCalls(run, { item: item.index, steps: run.playbook.each, scopes: ['each'] });
+  return earlierCalls.size === 0 ? 'undone' : await undoItem(run, item, prepared);
+}
+
+interface Stay {
+  readonly reason: string;
+  /** Null if the item counts as skipped. */
+  readonly error: KeyferryError | null;
+  /** False if people must look at what the run has begun. */
+  readonly isSettled: boolean;
+}
+
+async function recordStay(run: RunContext, item: PlanItem, { reason, error, isSettled }: Stay): Promise<ItemEnd> {
+  const settled = error === null ? 'skipped' : 'failed';
+  const state = isSettled ? settled : 'needs-attention';
   run.observer.notice(`${itemName(item)} stays: ${reason}`);
   await run.journal.append({
     kind: 'item',
@@ -142,7 +189,7 @@ async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['
     verification: null,
     error: error?.toRecord() ?? null,
   });
-  return isFailure ? { state, error, isUntouched: true } : { state, error };
+  return error === null ? { state, error } : { state, error, isUntouched: true };
 }
 
 interface SequenceEnd {

@@ -1,6 +1,8 @@
 /** Creates the context in which the steps for one item of the plan run, and reads its source key. */
 
 import { setsAttribute } from '../../device/action-spec.ts';
+import { readIfThere, refOn } from '../../device/proof/material.ts';
+import { usesLostSince } from '../../gate/needs/uses.ts';
 import { itemScope, keyRefOf, keyScope } from '../../plan/selection/sources.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -54,11 +56,30 @@ export async function readSource(run: ItemRun, record: KeyRecord): Promise<Sourc
   const isOther = isKnownByCreation(record)
     ? isCreatedAnew(record, await withRetry(run.clock, () => device.read(ref)))
     : planned !== null && !isRetired && !sameFingerprint(planned, fingerprint);
-  if (isOther) {
-    const message = `the key "${shownName(record)}" on ${settings.name} has different key material than when the plan was made`;
-    throw new KeyferryError('key-stale', message, { device: settings.name });
+  if (!isOther) return { ref, fingerprint };
+  const switchedOff = fingerprint === null ? await switchedOffSource(run, record) : null;
+  if (switchedOff !== null) throw switchedOff;
+  const message = `the key "${shownName(record)}" on ${settings.name} has different key material than when the plan was made`;
+  throw new KeyferryError('key-stale', message, { device: settings.name });
+}
+
+/** The source key cannot prove its material, because a use was switched off after the plan. */
+export class SwitchedOffSource extends KeyferryError {
+  constructor(message: string, device: string) {
+    super('key-stale', message, { device, hint: 'Make a new plan. It finds the copies that exist already.' });
   }
-  return { ref, fingerprint };
+}
+
+/** Returns null if the key has all uses that the plan has seen, or no longer exists, or if the run itself takes uses. */
+export async function switchedOffSource(run: ItemRun, planned: KeyRecord): Promise<SwitchedOffSource | null> {
+  if (switchesOffUses(run.playbook)) return null;
+  const bound = boundDevice(run.devices, sourceRole(run.playbook));
+  const now = await withRetry(run.clock, () => readIfThere(bound, refOn(bound, planned.locator)));
+  const lost = now === null ? [] : usesLostSince(planned, now);
+  if (lost.length === 0) return null;
+  const { name } = bound.settings;
+  const fact = `the key "${shownName(planned)}" on ${name} can no longer ${lost.join(', ')}`;
+  return new SwitchedOffSource(`${fact}, which it could when the plan was made`, name);
 }
 
 const switchesOffUses = ({ each, afterEach }: Playbook): boolean =>

@@ -11,6 +11,7 @@ import { statementBehind, type Verdict } from '../../gate/verdict.ts';
 import { whyWithdrawn } from '../../gate/withdrawn.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/steps/gated-steps.ts';
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
+import { isKept } from '../../plan/steps/routes.ts';
 import { generatingDevices } from '../../plan/steps/step-preview.ts';
 import { cannotAdopt, judgeNamesake } from '../../plan/target/namesakes.ts';
 import { whyOtherIdIsTaken } from '../../plan/target/successor-ids.ts';
@@ -244,6 +245,10 @@ function holdsImportedMaterial({ step, outputs }: Undone, { playbook }: GatedRun
   return isService && Object.values(outputs).some(isKeyRef);
 }
 
+/** True for a key, a certificate or an alias that the run has created for applications. */
+export const isLasting = ({ step }: Undone, { playbook }: Pick<GatedRun, 'playbook'>): boolean =>
+  step.spec.effect === 'create' && step.target in playbook.devices && isKept(step, playbook);
+
 /** Returns the secret and private keys that these steps have put on other devices than that of the source. */
 function createdKeys(results: readonly Undone[], source: KeyRecord): readonly Locator[] {
   return results
@@ -281,9 +286,10 @@ export async function whyResultsStay(
     const digest = results.map(({ outputs }) => outputs.digest).findLast((value) => typeof value === 'string');
     return await refusalOf(run, { loss: 'file', path, digest });
   }
+  // A journal that was restored from a backup knows only the first parts of a key that is complete and in use.
   const copy =
     results.find(({ step }) => ['copy', 'service-copy', 'packed'].includes(factOf(step, run.playbook) ?? '')) ??
-    (isRollback ? results.find((result) => holdsImportedMaterial(result, run)) : undefined);
+    results.find((result) => (isRollback ? holdsImportedMaterial(result, run) : isLasting(result, run)));
   if (copy === undefined) return null;
   const { role } = copy.step.spec;
   const opener = role?.kind === 'unwrap' ? previewArguments(copy.step, context.values)[role.unwrappingKey] : undefined;

@@ -96,6 +96,7 @@ export class SequenceContext {
   #isReplaced = false;
   #isWorkLeftOut = false;
   #doubt: string | null = null;
+  #whyKept: string | null = null;
   #verification: Verification | null = null;
   #recalledVerification: Verification | null = null;
 
@@ -161,6 +162,11 @@ export class SequenceContext {
   /** Why the key may belong to another run, or null. Set only if an earlier process ended during this item. */
   get doubt(): string | null {
     return this.#doubt;
+  }
+
+  /** Why an undo has left the lasting objects alone, or null. */
+  get whyKept(): string | null {
+    return this.#whyKept;
   }
 
   get verification(): Verification | null {
@@ -380,6 +386,11 @@ export class SequenceContext {
   /** No later undo touches these objects, because they are deleted or have to stay. Default: all objects. */
   releaseObjects(isReleased: (object: CreatedObject) => boolean = () => true): void {
     this.#createdObjects = this.#createdObjects.filter((object) => !isReleased(object));
+  }
+
+  keepObjects(reason: string): void {
+    this.#whyKept = reason;
+    this.releaseObjects();
   }
 
   /** All created objects are deleted. The item keeps its target only if that existed before this run. */

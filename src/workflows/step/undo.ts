@@ -1,6 +1,6 @@
 /**
  * Deletes the objects that a failed or cancelled item created, newest first. It touches only objects that this run
- * created according to its journal.
+ * created according to its journal. That journal may come from a backup, so the gate decides whether a copy can go.
  */
 
 import type { Outputs } from '../../device/adapter.ts';
@@ -15,15 +15,15 @@ import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
-import { requireDevicesAfter } from '../calls/run-devices.ts';
+import { boundDevice, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
 import type { SequenceEvent } from '../step/sequence.machine.ts';
 import type { CreatedObject, SequenceContext } from '../step/sequence-context.ts';
 import { changedKeysOf } from './attribute-history.ts';
-import { type GatedRun, whyResultsStay } from './pass-gate.ts';
+import { type GatedRun, isLasting, whyResultsStay } from './pass-gate.ts';
 import { judgeRestoration, restoreAttributes } from './restore-attributes.ts';
 
-export interface UndoRun extends DeletingRun, GatedRun, Pick<RunBasis, 'inputs'> {
+export interface UndoRun extends DeletingRun, GatedRun, Pick<RunBasis, 'inputs' | 'observer'> {
   readonly leftovers: LeftoverList;
 }
 
@@ -34,7 +34,19 @@ export async function undo(run: UndoRun, context: SequenceContext): Promise<Undo
     whyFinal(run.playbook, new Set(Object.keys(context.steps))) ??
     (await restoreSource(run, context)) ??
     (await whyCopyStays(run, context));
-  return final === null ? await undoAll(run, context) : await keepInUse(run, context, final);
+  if (final !== null) return await keepInUse(run, context, final);
+  announceDeletions(run, context);
+  return await undoAll(run, context);
+}
+
+function announceDeletions(run: UndoRun, { planned, createdObjects }: SequenceContext): void {
+  if (planned === null) return;
+  for (const { step, outputs } of createdObjects.filter((object) => isLasting(object, run)).toReversed()) {
+    const values = (step.spec.undo ?? []).map(({ output }) => outputs[output]).filter((value) => value !== undefined);
+    if (values.length === 0) continue;
+    const device = boundDevice(run.devices, step.target).settings.name;
+    run.observer.notice(`Deleting the unfinished ${values.map(describeObject).join(' and ')} on ${device}`);
+  }
 }
 
 /** Gives the key of the item its attributes back. Returns null if that has succeeded, or else what has not. */
@@ -109,7 +121,7 @@ async function keepInUse(run: UndoRun, context: SequenceContext, final: string):
   for (const object of temporary.toReversed()) await undoStep(run, object, context.item);
   const why = context.reason ?? context.failure?.message ?? 'a later step failed';
   context.explain(`${why.replace(/[.]?$/, '')}; ${final}`);
-  context.releaseObjects();
+  context.keepObjects(final);
   return 'undo.failed';
 }
 
