@@ -73,6 +73,15 @@ export class DeviceIndex {
     return [...new Set(forms.flatMap((form) => byForm.get(form) ?? []))];
   }
 
+  /** Returns all keys that have the class of `key`, and its label or its id. */
+  async withPart(part: 'label' | 'id', key: Locator): Promise<readonly Locator[]> {
+    const { byName, byLabel } = await this.#names();
+    if (part === 'label') return byLabel.get(labelName(key)) ?? [];
+    const idName = ({ class: keyClass, id }: Locator): string => `${keyClass}/${id}`;
+    const byId = await this.once('ids', async () => groupBy([...byName.values()].flat(), idName));
+    return byId.get(idName(key)) ?? [];
+  }
+
   /** Returns the keys with this material, under any name. */
   async withMaterial({ fingerprint, salt }: Material): Promise<readonly Locator[]> {
     const keys = await this.once(`${fingerprint.method}/${salt}`, async (): Promise<Keys> => {

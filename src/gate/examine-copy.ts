@@ -32,6 +32,8 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
   const { rsaPaddings: _, ...recorded } = conventions;
   const users = valueIn(await new StateOnDevice(holder, copy, record).users());
   const names = { old: packed, name: copy.locator, hasArrived: false };
+  // Somebody may have renamed the copy since it was unpacked.
+  const asPacked = { ...names, name: { ...copy.locator, label: packed.label } };
   return {
     adapter: holder.description.adapter,
     isSimulated: holder.description.trust === 'simulated',
@@ -45,7 +47,7 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
     hasForeignNamesake: (await mayShareName(context, copy)) && (await hasForeignNamesake(names, context)),
     conventions: recorded,
     name: nameOn(conventions, record.locator),
-    foreignId: (await foreignIdWithLabel(names, context)) ?? null,
+    foreignId: (await foreignIdWithLabel(names, context)) ?? (await foreignIdWithLabel(asPacked, context)) ?? null,
     ...(conventions.isToken && record.class === 'private'
       ? await publicFacts(context, packed, copy)
       : { publicUses: null }),

@@ -3,10 +3,12 @@
  * an object, so a pair that had one needs it beside its copy or successor too.
  */
 
+import { hash } from 'node:crypto';
 import { saltBytes } from '../device/proof/material.ts';
-import { onlyCopy } from '../primitives/keys/compact-record.ts';
+import { compactLocator, onlyCopy } from '../primitives/keys/compact-record.ts';
 import { idleUses } from '../primitives/keys/idle-uses.ts';
 import { type KeyRecord, type Locator, type Usage, usesIn } from '../primitives/keys/key-record.ts';
+import { addTo } from '../primitives/lists-by-key.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
 import { switchingRuns } from '../records/ledger/way-back.ts';
 import type { GateContext } from './context.ts';
@@ -32,26 +34,26 @@ class SharedLabels {
     this.#first.clear();
   }
 
-  get isEmpty(): boolean {
-    return this.#rivals.size === 0;
-  }
-
   /** Returns the name of another public key that has the label of this one. */
   rivalOf(fingerprint: string): Name | undefined {
     return this.#rivals.get(shortened(fingerprint));
   }
 }
 
+/** Stands for a label in a comparison, with 26 bits. */
+export const labelNumber = (label: string): number => hash('sha256', label, 'buffer').readUInt32BE() >>> 6;
+
 /** A device can have 50,000 pairs, so each one takes only the first 128 bits of its fingerprint and one number. */
 class PublicObjects {
+  /** The low bits are the uses, and the others the `labelNumber` of the first object. */
   readonly #uses = new Map<string, number>();
   readonly #runs = new Map<string, readonly string[]>();
   readonly labels = new SharedLabels();
 
-  add(fingerprint: string, uses: readonly (Usage | undefined)[], runs: readonly string[] = []): void {
+  add(fingerprint: string, label: string, uses: readonly (Usage | undefined)[], runs: readonly string[] = []): void {
     const name = onlyCopy(shortened(fingerprint));
     const bits = PUBLIC_USES.reduce((sum, use, bit) => (uses.includes(use) ? sum | (1 << bit) : sum), 0);
-    this.#uses.set(name, bits | (this.#uses.get(name) ?? 0));
+    this.#uses.set(name, bits | (this.#uses.get(name) ?? labelNumber(label) << PUBLIC_USES.length));
     if (runs.length > 0) this.#runs.set(name, runs);
   }
 
@@ -59,6 +61,11 @@ class PublicObjects {
   usesOf(fingerprint: string): readonly Usage[] | null {
     const bits = this.#uses.get(shortened(fingerprint));
     return bits === undefined ? null : PUBLIC_USES.filter((_, bit) => bits & (1 << bit));
+  }
+
+  labelOf(fingerprint: string): number | undefined {
+    const bits = this.#uses.get(shortened(fingerprint));
+    return bits === undefined ? undefined : bits >>> PUBLIC_USES.length;
   }
 
   /** Returns the runs that have switched off uses of the object. A new copy of it would lack them too. */
@@ -73,7 +80,7 @@ export function publicObjectsOn(index: DeviceIndex, salt: string): Promise<Publi
   return index.once('public objects', async () => {
     const objects = new PublicObjects();
     for await (const [value, key] of publicKeysOn(index, salt)) {
-      objects.add(value, usesIn(key.attributes));
+      objects.add(value, key.locator.label, usesIn(key.attributes));
       objects.labels.add(value, key.locator);
     }
     objects.labels.forgetUniqueLabels();
@@ -90,7 +97,7 @@ export function formerPublicObjectsOn(index: DeviceIndex, salt: string, ledger: 
       const uses = [...usesIn(key.attributes), ...(entry?.everUses ?? [])].filter(
         (use) => !idleUses(key).includes(use),
       );
-      objects.add(value, uses, switchingRuns(entry?.decryption, entry?.encryption));
+      objects.add(value, key.locator.label, uses, switchingRuns(entry?.decryption, entry?.encryption));
       // No label tells the keys without one apart, so they may share a label on the new device.
       objects.labels.add(value, { id: key.locator.id, label: key.locator.label || 'none' });
     }
@@ -111,6 +118,15 @@ export async function hasOwnPublicLabel(
 ): Promise<boolean> {
   const former = await formerPublicObjectsOn(from, options.salt, ledger);
   return former.usesOf(fingerprint) !== null && former.labels.rivalOf(fingerprint) === undefined;
+}
+
+/** Keeps all public keys in memory, so ask only after one of them was renamed. */
+export function publicKeysByLabel(index: DeviceIndex, salt: string): Promise<ReadonlyMap<string, readonly Locator[]>> {
+  return index.once('public keys by label', async () => {
+    const keys = new Map<string, Locator[]>();
+    for await (const [, { locator }] of publicKeysOn(index, salt)) addTo(keys, locator.label, compactLocator(locator));
+    return keys;
+  });
 }
 
 async function* publicKeysOn({ bound }: DeviceIndex, salt: string): AsyncIterable<readonly [string, KeyRecord]> {

@@ -172,6 +172,12 @@ export async function foreignPublicKey(
 const nameInList = ({ serial, class: keyClass, label, id }: LabelOnDevice & Pick<Locator, 'id'>): string =>
   [serial, keyClass, label, id].join('/');
 
+/** Returns the old key whose copy or successor was recorded under this name, or that has this name itself. */
+export async function oldKeyOf(name: Locator, from: DeviceIndex, ledger: Ledger): Promise<Locator | undefined> {
+  const recorded = (await originsOn(from, ledger)).get(nameInList(name))?.locator;
+  return recorded ?? (await from.withPart('label', name)).find(({ id }) => id === name.id);
+}
+
 /** Maps the name of each recorded copy or successor to its old key on this device. */
 function originsOn(from: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, KeyEntry>> {
   return from.once('origins', async () => {

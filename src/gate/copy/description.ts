@@ -6,7 +6,7 @@
  */
 import type { SampleResult } from '../../device/abilities.ts';
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
-import type { KeyRecord, Usage } from '../../primitives/keys/key-record.ts';
+import type { KeyRecord, Locator, Usage } from '../../primitives/keys/key-record.ts';
 import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 import type { Answered, Judged } from '../certificate-folder.ts';
 
@@ -147,6 +147,8 @@ export interface Name {
 export type Rival =
   | { readonly by: 'label-and-id' }
   | { readonly by: 'label' | 'public-label'; readonly id: string }
+  /** The new key no longer has the name that applications were given, and `key` has it. */
+  | { readonly by: 'given-label' | 'given-id'; readonly key: Locator }
   | { readonly by: 'alias'; readonly alias: string; readonly id: string; readonly ownId: string };
 
 /** A property that nobody can change, so that a wrong value needs another key. */

@@ -10,8 +10,15 @@ import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
 import type { GateContext } from '../context.ts';
 import type { DeviceIndex } from '../device-index.ts';
+import { givenNames, type NewKey, rivalOfGivenName } from '../given-names.ts';
 import type { OldKey } from '../old-key.ts';
-import { hasOwnPublicLabel, publicObjectsOn } from '../public-keys.ts';
+import {
+  formerPublicObjectsOn,
+  hasOwnPublicLabel,
+  labelNumber,
+  publicKeysByLabel,
+  publicObjectsOn,
+} from '../public-keys.ts';
 import { Samples, type TriedKey } from '../samples.ts';
 import { canShareName, foreignIdWithLabel, hasForeignNamesake } from '../shared-names.ts';
 import { demandsOn } from '../successor-certificates.ts';
@@ -46,6 +53,7 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
   readonly #old: OldKey;
   readonly #on: DeviceIndex;
   readonly #kind: KeyOnDevice['kind'];
+  #spki: Uint8Array | undefined;
 
   constructor(context: GateContext, old: OldKey, { kind, on, key, record }: KeyOnDevice) {
     super(on.bound, key, record);
@@ -89,7 +97,9 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     const { salt } = this.#context.options;
     // A copy has the public key of the old key, which saves a call for each key.
     const ofCopy = this.#kind === 'copy' ? this.#old.record.locator.fingerprint : null;
-    return (ofCopy ?? fingerprintOf('public-key', saltBytes(salt), await this.holder.device.publicKey(this.key))).value;
+    if (ofCopy !== null) return ofCopy.value;
+    this.#spki ??= await this.holder.device.publicKey(this.key);
+    return fingerprintOf('public-key', saltBytes(salt), this.#spki).value;
   }
 
   async certificates(): Promise<SureFact<Certificates>> {
@@ -138,11 +148,17 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
 
   async rival(): Promise<Fact<Rival | null>> {
     const { locator } = this.record;
-    if (!canShareName(this.holder, locator)) return await this.#rivalByAlias();
+    const given = await rivalOfGivenName(this.#context, this.#old, this.#newKey);
+    if (given?.by === 'given-id') return known(given);
+    if (!canShareName(this.holder, locator)) return given === null ? await this.#rivalByAlias() : known(given);
     const question = { old: this.#old.record.locator, name: locator, hasArrived: true };
     if (await hasForeignNamesake(question, this.#context)) return known({ by: 'label-and-id' });
     const id = await foreignIdWithLabel(question, this.#context);
-    return known(id === undefined ? await this.#rivalOfPublicKey() : { by: 'label', id });
+    return known(id === undefined ? (given ?? (await this.#rivalOfPublicKey())) : { by: 'label', id });
+  }
+
+  get #newKey(): NewKey {
+    return { kind: this.#kind, on: this.#on, locator: this.record.locator };
   }
 
   /** Some applications find the public key by its label, and then the private key with the same id. */
@@ -152,10 +168,33 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     const from = indexes.get(serial);
     const isBetweenTokens = this.conventions.isToken && conventionsOf(this.#old.bound.settings).isToken;
     if (!isBetweenTokens || this.record.class !== 'private' || from === undefined || fingerprint === null) return null;
-    const { labels } = await publicObjectsOn(this.#on, options.salt);
-    if (labels.isEmpty || !(await hasOwnPublicLabel(from, fingerprint.value, this.#context))) return null;
-    const rival = labels.rivalOf(await this.#publicFingerprint());
-    return rival === undefined ? null : { by: 'public-label', id: rival.id };
+    const objects = await publicObjectsOn(this.#on, options.salt);
+    if (!(await hasOwnPublicLabel(from, fingerprint.value, this.#context))) return null;
+    const own = await this.#publicFingerprint();
+    const rival = objects.labels.rivalOf(own);
+    return rival === undefined ? await this.#rivalOfGivenPublicLabel(from, own) : { by: 'public-label', id: rival.id };
+  }
+
+  /** A public key gets the label of the old one, unless somebody has chosen a label for its pair. */
+  async #rivalOfGivenPublicLabel(from: DeviceIndex, own: string): Promise<Rival | null> {
+    const { ledger, options } = this.#context;
+    const { locator } = this.#old.record;
+    const [objects, former] = [
+      await publicObjectsOn(this.#on, options.salt),
+      await formerPublicObjectsOn(from, options.salt, ledger),
+    ];
+    const [chosen = locator.label] = givenNames(this.#context, this.#old, this.#newKey, 'label');
+    const isChosen = ![locator, ...ledger.renames.formerNames(locator)].some(({ label }) => label === chosen);
+    const expected = isChosen ? labelNumber(chosen) : former.labelOf(locator.fingerprint?.value ?? '');
+    if ([undefined, expected].includes(objects.labelOf(own))) return null;
+    if (this.#kind === 'successor' && objects.labelOf(own) === labelNumber(chosen)) return null;
+
+    const oldObjects = isChosen ? [] : ((await from.bound.device.publicObjectsOf?.(this.#old.ref)) ?? []);
+    const label = oldObjects[0]?.locator.label ?? chosen;
+    const other = (await publicKeysByLabel(this.#on, options.salt))
+      .get(label)
+      ?.find((key) => key.fingerprint?.value !== own);
+    return label === '' || other === undefined ? null : { by: 'given-label', key: other };
   }
 
   /** Only the run that has set an alias knows it. An alias that somebody has deleted finds no wrong key. */

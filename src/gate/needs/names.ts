@@ -7,10 +7,10 @@
  * | nothing, because one of the two keys was renamed | met, and the verdict shows the present name |
  * | nothing, and the material is there under the name of another old key | open until it has a copy of its own |
  * | nothing, because the name is in a meta object of the old device | open until the new key has that name |
- * | another key, alone or beside the copy | open until the name is corrected |
+ * | another key, alone or beside the copy | open until the name is corrected; see also given-names.ts |
  *
- * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an equal id,
- * nor a second name, whose id would find nothing.
+ * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an id that finds
+ * another key, nor a second name, whose id would find nothing.
  */
 import { NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import { type Locator, labelText } from '../../primitives/keys/key-record.ts';
@@ -30,6 +30,7 @@ export async function names(key: KeyAtRisk): Promise<Answer> {
   if (rival.state === 'unknown') return withoutFact(key, copy, rival, SOUGHT);
   const other = valueIn(rival) ?? null;
   if (other?.by === 'label-and-id') return sharedName(copy);
+  if (other?.by === 'given-id') return takenName(copy, other);
   const nameless = await underOtherName(key, copy);
   if (nameless !== undefined) return nameless;
   const missed = await missedApplicationName(key.context, key.old, copy);
@@ -82,6 +83,18 @@ function takenName(copy: CopyDescription, rival: Exclude<Rival, { by: 'label-and
   if (rival.by === 'alias') {
     const fact = `${rival.alias} ${copy.place} names another key (${rival.id}), so applications get the wrong one`;
     return open('taken-name', `${fact}; point it to the key ${rival.ownId} again with the tool of the device`);
+  }
+  if ('key' in rival) {
+    const [part, noun] = [
+      rival.by === 'given-id' ? 'id' : 'label',
+      rival.key.class === 'public' ? 'public key' : 'key',
+    ];
+    return open(
+      'taken-name',
+      `the ${part} that its applications were given finds another ${noun} ${copy.place}, ${inWords(rival.key)}; ` +
+        `give that ${part} back to the right ${noun} with the tool of the device, ` +
+        `or write its present one under new-${part} in the list of keys if the applications have changed to it`,
+    );
   }
   const [noun, label] =
     rival.by === 'label' ? ['key', 'the same label'] : ['public key', 'the label of its public key'];

@@ -4,6 +4,7 @@ import { conventionsOf } from '../../../device/conventions.ts';
 import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
 import { hasMaterial, materialOf } from '../../../device/proof/material.ts';
 import { DeviceIndex } from '../../../gate/device-index.ts';
+import { isChosenId } from '../../../gate/given-names.ts';
 import { allLabelsOn } from '../../../gate/label-lists.ts';
 import { newNameOf, nullForKey, withoutReusedNames } from '../../../gate/renamed-arrivals.ts';
 import { hasChangingNames } from '../../../gate/renamed-keys.ts';
@@ -24,7 +25,7 @@ export async function renamedCopies(
   const renames: (readonly FoundRename[])[] = [];
   for (const holder of others) {
     const { isToken, allowsEqualLabels } = conventionsOf(holder.settings);
-    if (isToken || allowsEqualLabels) renames.push(await ofCheckedKeys(objects, ledger, holder));
+    if (isToken || allowsEqualLabels) renames.push(await ofCheckedKeys(objects, ledger, old, holder));
     if (hasChangingNames(holder)) renames.push(await ofDestroyedKeys(old, ledger, holder));
   }
   return renames.flat();
@@ -34,18 +35,17 @@ export async function renamedCopies(
 async function ofCheckedKeys(
   objects: readonly Checked[],
   ledger: Ledger,
+  old: BoundDevice,
   holder: BoundDevice,
 ): Promise<readonly FoundRename[]> {
-  const { isToken } = conventionsOf(holder.settings);
   const suspects: { readonly recorded: Arrival; readonly copy: Locator }[] = [];
   for (const object of objects) {
     const { copy } = object.result;
     if (!('key' in object) || copy?.serial !== holder.description.serial) continue;
     const recorded = ledger.find(object.key)?.arrivals.find(({ locator }) => locator.serial === copy.serial);
     if (recorded?.kind !== 'copy' || recorded.state === 'deleted' || recorded.by.run === null) continue;
-    // Other devices choose the ids, and a plan that only finds a copy there records the id of the old key.
     const { label, id } = recorded.locator;
-    const isIdKnown = isToken === true || id !== object.key.locator.id;
+    const isIdKnown = isChosenId(old, holder, id === object.key.locator.id);
     if (label !== copy.label || (isIdKnown && id !== copy.id)) suspects.push({ recorded, copy });
   }
   const hasKeptName = await inParallel(suspects, keysAtOnce([holder]), ({ recorded: { locator, by } }) =>
