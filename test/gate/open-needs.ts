@@ -210,7 +210,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: () => migrated(0),
     spoil: (fixture) => fixture.retire(0, 1),
     says: /its source key can no longer encrypt/,
-    blocks: ['rollback'],
+    blocks: ['rollback', 'clean-up'],
   },
   {
     need: 'certificates',

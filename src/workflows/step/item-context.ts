@@ -70,7 +70,7 @@ export class SwitchedOffSource extends KeyferryError {
   }
 }
 
-/** Returns null if the key has all uses that the plan has seen, or no longer exists, or if the run itself takes uses. */
+/** Returns null if the key has all its planned uses or no longer exists, and if the run itself takes uses away. */
 export async function switchedOffSource(run: ItemRun, planned: KeyRecord): Promise<SwitchedOffSource | null> {
   if (switchesOffUses(run.playbook)) return null;
   const bound = boundDevice(run.devices, sourceRole(run.playbook));
