@@ -85,7 +85,7 @@ export interface UsageLog {
 }
 
 export interface LoggedUse {
-  /** The `handle` in the record of the key. On such a device, it is the same in every process. */
+  /** The `handle` in the record of the key. On such a device, it has the key's id, and is the same in every process. */
   readonly handle: string;
   /** A sentence about the key, without its full stop, that names the login and the command. */
   readonly text: string;

@@ -1,8 +1,6 @@
 /** Finds the rows that people have added only to the new manifest, because their files need keys too. */
 
 import type { FileStates, LateWrites, ManifestRows } from '../device/built-in/file-states.ts';
-import type { Locator } from '../primitives/keys/key-record.ts';
-import { formsOfAllNames } from '../primitives/keys/renames.ts';
 import { addTo } from '../primitives/lists-by-key.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
 import type { ListedFile } from '../records/ledger/listed-files.ts';
@@ -15,8 +13,8 @@ export interface NewManifest {
   readonly added: ReadonlyMap<string, readonly ListedFile[]>;
 }
 
-export const addedUnder = ({ rows, added }: NewManifest, key: Locator): readonly ListedFile[] =>
-  [...rows.namesOf(formsOfAllNames(key))].flatMap((name) => added.get(name) ?? []);
+export const addedUnder = ({ rows, added }: NewManifest, forms: readonly string[]): readonly ListedFile[] =>
+  [...rows.namesOf(forms)].flatMap((name) => added.get(name) ?? []);
 
 export const wayForAdded = ({ source, rows }: NewManifest): string =>
   `only ${rows.path} lists it; if an old key has encrypted it, copy its row into ${source} and convert it; otherwise keep its row elsewhere until the old keys are destroyed`;

@@ -38,9 +38,9 @@ export class GateContext {
     for (const bound of options.devices.values()) {
       const { serial } = bound.description;
       this.ledger.noteOpen({ name: bound.settings.name, serial });
-      if (!this.indexes.has(serial)) this.indexes.set(serial, new DeviceIndex(bound));
+      if (!this.indexes.has(serial)) this.indexes.set(serial, new DeviceIndex(bound, this.ledger.names));
     }
-    this.escrows = (options.escrows ?? []).map((bound) => new DeviceIndex(bound));
+    this.escrows = (options.escrows ?? []).map((bound) => new DeviceIndex(bound, this.ledger.names));
     this.backups = new TriedBackups(options.ledger, options.openFolders);
   }
 

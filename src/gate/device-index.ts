@@ -13,8 +13,8 @@ import type { FingerprintMethod } from '../primitives/keys/fingerprint.ts';
 import type { Versioned } from '../primitives/keys/key-name.ts';
 import type { Locator } from '../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../primitives/keys/public-key.ts';
-import { formsOfAllNames } from '../primitives/keys/renames.ts';
 import { addTo, groupBy } from '../primitives/lists-by-key.ts';
+import { Names } from '../records/identity/names.ts';
 
 type Keys = ReadonlyMap<string, readonly Locator[]>;
 
@@ -35,9 +35,12 @@ const numberOfName = (key: Locator): number => hash('sha256', fullName(key), 'bu
 
 export class DeviceIndex {
   readonly bound: BoundDevice;
+  readonly #history: Names;
   readonly #lists = new Map<string, Promise<unknown>>();
 
-  constructor(bound: BoundDevice) {
+  /** With `history`, `named` also finds a key by a former name. */
+  constructor(bound: BoundDevice, history = new Names()) {
+    this.#history = history;
     this.bound = bound;
   }
 
@@ -67,7 +70,7 @@ export class DeviceIndex {
     const byForm = await this.once('forms', async (): Promise<Keys> => {
       const found = new Map<string, Locator[]>();
       for (const keys of (await this.#names()).byName.values())
-        for (const key of keys) for (const form of formsOfAllNames(key)) addTo(found, form, key);
+        for (const key of keys) for (const form of this.#history.formsOf(key)) addTo(found, form, key);
       return found;
     });
     return [...new Set(forms.flatMap((form) => byForm.get(form) ?? []))];

@@ -29,7 +29,7 @@ export async function firstLook(
   history: FileHistory,
 ): Promise<FirstLook> {
   const seen = await context.owner.observe(file.path);
-  const original = await requireFiles(context.ledger.files.adapter).changedOriginal(seen, key);
+  const original = await requireFiles(context.ledger.files.adapter).changedOriginal(seen, key, context.ledger.names);
   if (original !== null) return { file, first: { reason: lateWrite(file.path, original) }, isFinal: true };
   const first = await readingWithout(file, seen, key, context, history);
   if (!('reader' in first && lacksNewRow(file, seen, key, context))) return { file, first, isFinal: 'cause' in first };

@@ -31,12 +31,14 @@ const namesOf = (key: Locator): readonly string[] => [
 
 export class FilesByRecord {
   readonly #adapter: FilesAdapter;
+  readonly #owner: FileStates;
   readonly #keys = new Map<string, RecordedKey>();
   readonly #byName = new Map<string, RecordedKey[]>();
 
   /** Reads the record of every file that a run or a migration of this state directory lists. */
   constructor(ledger: Ledger, owner: FileStates) {
     this.#adapter = requireFiles(ledger.files.adapter);
+    this.#owner = owner;
     for (const file of allFiles(ledger)) {
       // The gate reports a damaged record for the keys that the rows and the journals name.
       const record = orNull(() => owner.recordOf(file.path));
@@ -54,7 +56,7 @@ export class FilesByRecord {
   }
 
   async #isRenamed({ files: [file] }: RecordedKey, key: Locator, devices: OpenDevices): Promise<boolean> {
-    const record = file && this.#adapter.readRecord(file.path);
+    const record = file && this.#owner.recordOf(file.path);
     if (file === undefined || !record) return false;
     return await this.#adapter.isResultKey(file.path, record, key, devices);
   }

@@ -78,7 +78,8 @@ export class ListedData {
   readonly #oldVersions = new ByDevice<readonly OldVersions[]>();
 
   constructor(context: FileContext, indexes: readonly DeviceIndex[]) {
-    const owner = context.fileStates ?? requireFiles(context.ledger.files.adapter).newOwner('each-time');
+    const owner =
+      context.fileStates ?? requireFiles(context.ledger.files.adapter).newOwner('each-time', context.ledger.names);
     this.#context = { ...context, owner };
     this.#samples = Samples.of(context);
     this.#indexes = indexes;
@@ -127,7 +128,7 @@ export class ListedData {
       const indexes = this.#indexes.filter(({ bound }) => (bound.description.serial === serial) === (side === 'old'));
       return (await Promise.all(indexes.map((index) => index.named(formsOfName(name))))).flat();
     };
-    return { isDataKey: ledger.isDataKey(file), keysNamed, ...ledger.files.historyOf(serial) };
+    return { isDataKey: ledger.isDataKey(file), keysNamed, names: ledger.names, ...ledger.files.historyOf(serial) };
   }
 
   async #strayNeed(key: Locator, trials: CopyTrials | null): Promise<FileNeed | null> {
@@ -145,7 +146,7 @@ export class ListedData {
       const { problem } = manifest.rows;
       if (problem !== null)
         return { reason: `the new manifest may list files that need it, and has a mistake (${problem}); correct it` };
-      for (const file of addedUnder(manifest, key))
+      for (const file of addedUnder(manifest, this.#context.ledger.names.formsOf(key)))
         if ((await trials?.find(await this.#trialOf(file, key))) === undefined)
           return { reason: `${file.path} may need it: ${wayForAdded(manifest)}` };
     }
@@ -209,7 +210,7 @@ export class ListedData {
     const { ledger } = this.#context;
     const { locator } = old.record;
     const all = await this.#oldVersions.get(ledger, locator.serial, () => oldVersionsOn(locator.serial, this.#context));
-    const names = ledger.namesOf(locator);
+    const names = ledger.names.allNames(locator);
     const trials = copies && new CopyTrials(copies, this.#samples);
     const hasReader = new Map<string, boolean>();
     const lacksReader = async (forms: readonly Trial[]): Promise<boolean> => {
@@ -351,7 +352,7 @@ export class ListedData {
     // The ledger may only have seen a key that somebody has deleted since. Then its device must answer.
     for (const { locator, hasHistory, destroyed } of unknown.size === 0 ? [] : ledger.keys())
       if (locator.class !== 'public' && (hasHistory || destroyed !== undefined || !open.has(locator.serial)))
-        for (const name of manifest.namesOf(ledger.namesOf(locator).flatMap(formsOfKey))) unknown.delete(name);
+        for (const name of manifest.namesOf(ledger.names.allNames(locator).flatMap(formsOfKey))) unknown.delete(name);
     const strays = new Map<string, Stray>();
     for (const name of unknown) {
       if (await this.#isOnDevice(name)) continue;

@@ -3,7 +3,7 @@
  * gate has reported it, and a person has then written a new statement. Repeating a command therefore settles nothing.
  */
 import type { LoggedStatement, UnusedStatement } from '../records/ledger/facts.ts';
-import { type RecordedUse, type UsageRecord, usesSinceStep2 } from '../records/ledger/usage-record.ts';
+import { type RecordedUse, type UsageRecord, useAmong, usesSinceStep2 } from '../records/ledger/usage-record.ts';
 import { type Answer, met, type Open, open } from './answers.ts';
 import type { KeyAtRisk } from './at-risk.ts';
 
@@ -37,11 +37,11 @@ function isOfRecord({ logPosition = 0, logStart }: LoggedStatement, { start }: U
   return logStart === undefined ? start <= logPosition : start === logStart;
 }
 
-async function useOfKey({ old }: KeyAtRisk, uses: readonly RecordedUse[]): Promise<RecordedUse | undefined> {
+async function useOfKey({ context, old }: KeyAtRisk, uses: readonly RecordedUse[]): Promise<RecordedUse | undefined> {
   if (uses.length === 0) return undefined;
   // The records of a plan have no handle.
   const { handle } = await old.bound.device.read(old.ref, { kcv: false });
-  return uses.find((use) => use.handle === handle);
+  return useAmong(uses, handle, context.ledger.names.allNames(old.record.locator));
 }
 
 function presentStatements({ context, question, old }: KeyAtRisk): readonly string[] {

@@ -31,7 +31,7 @@ const fits = (name: Name, { label, id }: Pick<Locator, 'label' | 'id'>): boolean
  */
 export function countsAsDestroyed(ledger: Ledger, entry: KeyEntry): boolean {
   if (entry.destroyed !== undefined) return true;
-  return outOfService(entry) !== undefined && !ledger.renames.doubted.has(locatorName(entry.locator));
+  return outOfService(entry) !== undefined && !ledger.names.doubted.has(locatorName(entry.locator));
 }
 
 /** Returns the other old key for which the copy has got its name, or undefined. */
@@ -40,7 +40,8 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
   const { locator } = old.record;
   // Other devices choose the ids of their keys themselves.
   const name = conventionsOf(old.bound.settings).isToken ? copyName : { label: copyName.label };
-  if ([...ledger.namesOf(locator), chosenName(ledger, old.record)].some((each) => fits(name, each))) return undefined;
+  if ([...ledger.names.allNames(locator), chosenName(ledger, old.record)].some((each) => fits(name, each)))
+    return undefined;
 
   const own = context.indexOf(old.bound.role);
   const recorded = (await entriesByChosenLabel(own, ledger)).get(name.label) ?? [];
@@ -75,12 +76,12 @@ interface Candidate {
 function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, readonly Candidate[]>> {
   return own.once('entries by chosen label', async () => {
     const candidates = new Map<string, Candidate[]>();
-    const { doubted } = ledger.renames;
+    const { doubted } = ledger.names;
     for (const entry of ledger.keys()) {
       const { locator } = entry;
       if (locator.serial !== own.bound.description.serial || entry.arrival === undefined) continue;
       const isUnseen = entry.destroyed !== undefined || (doubted.size > 0 && doubted.has(locatorName(locator)));
-      for (const name of [chosenName(ledger, entry), ...ledger.renames.formerNames(locator)])
+      for (const name of [chosenName(ledger, entry), ...ledger.names.formerNames(locator)])
         if (isUnseen || outOfService(entry) !== undefined || !fits(name, locator))
           addTo(candidates, name.label, { entry, name, isUnseen });
     }

@@ -14,7 +14,7 @@ const refuse = (reason: string): Answer => open('open-data', reason);
 
 export async function readerOfOriginal(file: FileAtRisk): Promise<Answer> {
   const { context, stays, question } = file;
-  const record = requireFiles(context.ledger.files.adapter).readRecord(question.path);
+  const record = requireFiles(context.ledger.files.adapter).readRecord(question.path, context.ledger.names);
   if (record === null) return await withoutRecord(dirname(question.path));
   if (!isResultOfRun(record, question.digest))
     return refuse('another run has converted it since; roll back that run instead');

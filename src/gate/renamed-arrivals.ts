@@ -51,7 +51,7 @@ export async function renamedArrivals(
     };
     const search = async (arrival: Arrival | undefined): Promise<void> => {
       const to = arrival && (await newNameOf(arrival, index, ledger).catch(nullForKey));
-      if (arrival && to) renames.push({ from: arrival.locator, to, kcv: null });
+      if (arrival && to) renames.push({ from: arrival.locator, to, kcv: null, joins: true });
     };
     await inParallel(keys.filter(arrivalOf), keysAtOnce([holder]), (key) => search(arrivalOf(key)));
     const withFiles = ledger.namesFiles ? gone.filter((entry) => ledger.filesOf(entry).length > 0) : [];

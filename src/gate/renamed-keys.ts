@@ -1,7 +1,8 @@
 /**
- * Finds the keys that have got another name since the ledger has recorded them, and lets their facts follow. A
+ * Finds the keys that have got another name since the ledger has recorded them, and records their new names. A
  * device is asked for material only if a recorded name has vanished, or if it seems to find another key now.
  */
+
 import { type BoundDevice, isKind } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { hasMaterial, type Material, materialOf, provesMaterial, refOn, saltBytes } from '../device/proof/material.ts';
@@ -9,8 +10,9 @@ import { prove } from '../device/proof/prove.ts';
 import { type KeyRecord, keyKind, type Locator, locatorName, usesIn } from '../primitives/keys/key-record.ts';
 import { type KeySigns, type Recognition, recogniseKey } from '../primitives/keys/recognise-key.ts';
 import { addTo, groupBy } from '../primitives/lists-by-key.ts';
+import type { NamedObject } from '../records/identity/listings.ts';
 import type { KeyEntry } from '../records/ledger/entry.ts';
-import type { Ledger } from '../records/ledger/ledger.ts';
+import type { FoundRename, Ledger } from '../records/ledger/ledger.ts';
 import { fingerprintNow, nullForKey, renamedArrivals } from './renamed-arrivals.ts';
 
 export interface KeyReading {
@@ -23,6 +25,8 @@ export interface KeyReading {
   readonly others: readonly BoundDevice[];
   /** The keys whose copies and successors the command is about to look at. Default: all. */
   readonly chosen?: readonly KeyRecord[];
+  /** Only for a check: the salt of the fingerprints of `keys`. */
+  readonly salt?: string;
 }
 
 /** Elsewhere, an identifier of the device is part of the name, or nobody can change a name. */
@@ -31,13 +35,13 @@ export const hasChangingNames = ({ settings }: BoundDevice): boolean =>
 
 export async function followRenamedKeys(reading: KeyReading): Promise<void> {
   const { ledger, old, keys, others, chosen = keys } = reading;
-  if (ledger.isEmpty) return;
+  if (ledger.keyObjects.size === 0) return;
   if (hasChangingNames(old)) await followOldKeys(reading);
+  if (hasChangingNames(old)) await ledger.follow(replacedKeys(reading));
   const gone = ledger.namesFiles && (chosen.length > 0 || keys.length === 0) ? goneEntries(reading) : [];
   const holders = others.filter(hasChangingNames);
   await ledger.follow(await renamedArrivals(ledger, { keys: chosen, gone }, { old, holders }));
-  for (const { locator } of keys) ledger.renames.notePresent(locator);
-  ledger.publishRenames();
+  for (const { locator } of keys) ledger.names.notePresent(locator);
 }
 
 /** Returns the entries of the old keys that were destroyed or deleted after they had got a copy or a successor. */
@@ -54,10 +58,47 @@ async function followOldKeys(reading: KeyReading): Promise<void> {
   const suspects = new Suspects([...missing]);
   const unrecorded = missing.size === 0 ? [] : reading.keys.filter((key) => isUnrecorded(key, missing, ledger));
   const matches = await inParallel(unrecorded, keysAtOnce([old]), (key) => matchesOf(key, suspects, reading));
-  const { proven, hinted } = chooseMatches(withoutSecondNames(matches.flat(), ledger));
-  await ledger.follow(proven.map(({ entry, key }) => ({ from: entry.locator, to: key.locator, kcv: entry.kcv })));
+  const isKnown = (key: KeyRecord): boolean => [ledger.find(key) ?? []].flat().some((entry) => !missing.has(entry));
+  const possible = await withoutCompanions(matches.flat(), isKnown, ledger);
+  const { proven, hinted } = chooseMatches(withoutSecondNames(possible, ledger));
+  await ledger.follow(
+    proven.map(({ entry: { locator: from, kcv, displacedAt = null }, key }) => ({
+      ...{ from, to: key.locator, kcv, displacedAt },
+      ...(isKnown(key) && { joins: true }),
+    })),
+  );
   const hints = hinted.map(({ entry, key }) => ({ key: key.locator, recorded: entry.locator }));
-  ledger.renames.setHints(old.description.serial, hints);
+  ledger.names.setHints(old.description.serial, hints);
+}
+
+/** Equal material does not make one object of two that a listing has shown together. */
+async function withoutCompanions(
+  matches: readonly Match[],
+  isKnown: (key: KeyRecord) => boolean,
+  { names, project }: Ledger,
+): Promise<readonly Match[]> {
+  const possible = matches.filter(({ answer }) => answer !== 'other');
+  const asked = possible.filter(({ key }) => isKnown(key));
+  if (asked.length === 0) return possible;
+  const named = ({ locator, kcv }: Pick<KeyRecord, 'locator' | 'kcv'>): NamedObject => ({
+    names: [locator, ...names.formerNames(locator)],
+    kcv,
+  });
+  const answers = await project.seenTogether(asked.map(({ entry, key }) => [named(entry), named(key)]));
+  const companions = new Set(asked.filter((_, at) => answers[at]));
+  return possible.filter((match) => !companions.has(match));
+}
+
+/** Most keys have no check value. Two checks show that such a key is another one, without a further call. */
+function replacedKeys({ ledger, keys, salt }: KeyReading): readonly FoundRename[] {
+  return (salt === undefined ? [] : keys).flatMap(({ locator, kcv }) => {
+    const [entry, namesake] = kcv === null ? ledger.keyObjects.withName(locator) : [];
+    const [then, now] = [entry?.checkedMark, locator.fingerprint];
+    if (then === undefined || now === null || namesake !== undefined || then.by.salt !== salt) return [];
+    // A sample is random, so it differs from every fingerprint.
+    const isOther = then.fingerprint.method === now.method && !now.sample && then.fingerprint.value !== now.value;
+    return isOther ? { from: locator, to: locator, kcv, isOtherKey: true } : [];
+  });
 }
 
 /**
@@ -65,26 +106,43 @@ async function followOldKeys(reading: KeyReading): Promise<void> {
  * of its proof, if another key has kept a part of the recorded name.
  */
 function withoutSecondNames(matches: readonly Match[], ledger: Ledger): readonly Match[] {
-  const partlyKept = matches.filter((match) => match.answer !== 'other' && rankOf(match) > 0);
+  const partlyKept = matches.filter((match) => rankOf(match) > 0);
   const claimed = new Set(partlyKept.map(({ entry }) => entry));
   return matches.filter(
     (match) => rankOf(match) > 0 || !claimed.has(match.entry) || ledger.find(match.key) === undefined,
   );
 }
 
-/** Gives each entry at most one key. A hint to an entry with a history outweighs a proof for one that was only seen. */
+/**
+ * Gives each entry at most one key. One secret can have several names, and then the key that has kept most of the name
+ * is the renamed one. If that does not decide, the proof is only a hint. A hint to an entry with a history outweighs a
+ * proof for one that was only seen.
+ */
 function chooseMatches(matches: readonly Match[]): Readonly<Record<'proven' | 'hinted', readonly Match[]>> {
-  // One secret can have several names. Then the key that has kept a part of the name is the renamed one.
-  const ranked = matches.toSorted((a, b) => rankOf(b) - rankOf(a));
   const taken = new Set<KeyEntry | KeyRecord>();
   const isFree = ({ entry, key }: Match): boolean => !taken.has(entry) && !taken.has(key);
-  const having = (answer: Recognition, hasHistory: boolean): readonly Match[] =>
-    ranked.filter((match) => match.answer === answer && match.entry.hasHistory === hasHistory);
-  const take = (match: Match): boolean => isFree(match) && Boolean(taken.add(match.entry).add(match.key));
-  const proven = having('same', true).filter(take);
-  const hinted = having('perhaps', true).filter(isFree);
-  for (const { key } of hinted) taken.add(key);
-  return { proven: [...proven, ...having('same', false).filter(take)], hinted };
+  const [proven, hinted]: [Match[], Match[]] = [[], []];
+  const ranked = matches.toSorted((a, b) => rankOf(b) - rankOf(a));
+  const proofs = ranked.filter(({ answer }) => answer === 'same');
+  const hints = ranked.filter(({ answer, entry }) => answer === 'perhaps' && entry.hasHistory);
+  const hintedKeys = new Set(hints.map(({ key }) => key));
+  const isWeak = ({ entry, key }: Match): boolean => !entry.hasHistory && hintedKeys.has(key);
+  const take = (candidates: readonly Match[]): void => {
+    for (const equals of groupBy(candidates, rankOf).values()) {
+      const free = equals.filter(isFree);
+      const [byKey, byEntry] = [groupBy(free, ({ key }) => key), groupBy(free, ({ entry }) => entry)];
+      for (const match of free) {
+        const isAlone = byKey.get(match.key)?.length === 1 && byEntry.get(match.entry)?.length === 1;
+        if (isAlone || match.entry.hasHistory) (isAlone ? proven : hinted).push(match);
+        taken.add(match.entry).add(match.key);
+      }
+    }
+  };
+  take(proofs.filter((match) => !isWeak(match)));
+  const open = hints.filter(isFree);
+  for (const { key } of open) taken.add(key);
+  take(proofs.filter(isWeak));
+  return { proven, hinted: [...hinted, ...open] };
 }
 
 interface Match {
@@ -107,11 +165,11 @@ const isOwnKey = ({ locator, isLogin }: Pick<KeyRecord | KeyEntry, 'locator' | '
 
 /** Returns the entries of the keys that have vanished from their names, although no run has destroyed them. */
 async function missingEntries({ ledger, old, keys, hasPublicKeys, others }: KeyReading): Promise<readonly KeyEntry[]> {
-  const isPresent = new Uint8Array(ledger.size);
+  const isPresent = new Uint8Array(ledger.keyObjects.size);
   const newcomers = new Set<string>();
   for (const key of keys) {
     const entry = ledger.find(key);
-    if (entry !== undefined) isPresent[entry.row] = 1;
+    if (entry !== undefined) isPresent[entry.id] = 1;
     else if (key.kcv === null && isOwnKey(key, ledger)) for (const part of partsOf(key.locator)) newcomers.add(part);
   }
   const serials = new Set([old.description.serial, ...ledger.formerSerials(old, others)]);
@@ -120,7 +178,7 @@ async function missingEntries({ ledger, old, keys, hasPublicKeys, others }: KeyR
   for (const entry of ledger.allKeys()) {
     const { locator } = entry;
     if (!serials.has(locator.serial) || (locator.class === 'public' && !hasPublicKeys)) continue;
-    if (isPresent[entry.row] !== 1) {
+    if (isPresent[entry.id] !== 1) {
       if (entry.destroyed === undefined && isOwnKey(entry, ledger)) missing.push(entry);
     } else if (newcomers.size > 0 && entry.hasWork && partsOf(locator).some((part) => newcomers.has(part)))
       rivalled.push(entry);
@@ -198,8 +256,11 @@ async function matchesOf(listed: KeyRecord, suspects: Suspects, reading: KeyRead
     return matches;
   };
   const hinted = await judge(suspects.withHint(key), false);
-  if (hinted.some(({ answer, entry }) => answer === 'same' && entry.hasHistory)) return hinted;
-  return [...hinted, ...(await judge(await suspects.withFingerprint(old, key), true))];
+  if (hinted.some((match) => match.answer === 'same' && match.entry.hasHistory && rankOf(match) > 0)) return hinted;
+  const isJudged = (entry: KeyEntry): boolean =>
+    hinted.some((match) => match.entry === entry && match.answer !== 'other');
+  const similar = (await suspects.withFingerprint(old, key)).filter((entry) => !isJudged(entry));
+  return [...hinted, ...(await judge(similar, true))];
 }
 
 async function withKcv(old: BoundDevice, key: KeyRecord): Promise<KeyRecord> {

@@ -73,8 +73,8 @@ export async function hasForeignNamesake(question: NameQuestion, context: GateCo
   const known = new Set(sources);
   if (present.every((value) => value !== null && known.has(value))) return false;
   // Successors, and the copies of keys that are switched off or destroyed, are known only from their runs.
-  const recorded = ledger
-    .namesakesOf(old)
+  const recorded = ledger.keyObjects
+    .withName(old)
     .filter(({ arrivals }) => arrivals.some(({ state, locator }) => state === 'holds' && isSameName(locator, name)));
   return present.length > (hasArrived ? recorded.length : Math.min(recorded.length, sources.length - 1));
 }

@@ -32,7 +32,7 @@ export function whyWithdrawn(ledger: Ledger, { migration, key, listing, signed }
   if (signed === undefined) return null;
   const planned = statementOf(listing);
   if (planned !== undefined)
-    return choices.statementFor(key.locator) === planned
+    return ledger.rowStatementOf(key, choices) === planned
       ? null
       : 'its statement in the list of keys has changed since this run was planned';
   if (choices.statement === signed) return null;

@@ -11,7 +11,7 @@ import { onlyCopy } from '../primitives/keys/compact-record.ts';
 import { otherHalves } from '../primitives/keys/halves.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../primitives/keys/key-record.ts';
 import { metaTargetOf } from '../primitives/keys/meta-object.ts';
-import { whyUnrecognised } from '../records/ledger/rename-notes.ts';
+import { whyUnrecognised } from '../records/identity/rename-notes.ts';
 import { type ItemCause, NO_CAUSES, type Warning } from '../records/plans/causes.ts';
 import type { KeyList, Listing } from '../records/plans/key-list.ts';
 import { type CountedDifference, itemName, type PlanHead, type PlanItem } from '../records/plans/model.ts';
@@ -214,7 +214,7 @@ async function keyCandidates(
     const chosen = list !== undefined && 'found' in list ? [] : keys.flatMap((key) => (key.isChosen ? key.record : []));
     await followRenamedKeys({ ledger, old, keys: present, hasPublicKeys: true, others, chosen });
   }
-  const listed = list && listedKeys(list, present, { device });
+  const listed = list && listedKeys(list, present, { device, names: context.gate?.ledger.names });
   const listingOf = ({ locator }: KeyRecord): Listing | undefined => listed?.found.get(locatorName(locator));
   const wanted = listed === undefined ? keys : keys.filter(({ record }) => listingOf(record) !== undefined);
   const itemKey = itemKeys();

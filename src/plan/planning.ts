@@ -54,7 +54,7 @@ export async function beginPlanning(options: MakePlanOptions): Promise<Planning>
     openFolders: options.openFolders,
     escrows: options.escrows,
     readers: options.readers,
-    fileStates: options.fileStates ?? (playbook.files ?? ledger.files.adapter)?.newOwner('once'),
+    fileStates: options.fileStates ?? (playbook.files ?? ledger.files.adapter)?.newOwner('once', ledger.names),
     warnings: gateWarnings,
     grounds: counter,
     ...(options.isSurvey !== true && { namesDifferences: true }),

@@ -181,7 +181,7 @@ function recordSuccessor({ old, target, ledger }: World, record: KeyRecord): voi
   const source = record.locator.fingerprint;
   const moment = { at: NOW, position: EARLIER_RELEASE };
   const arrival = { by, ...moment, kind: 'successor', locator, source, isCompared: false, state: 'holds' } as const;
-  ledger.seen(viewOf(record), moment)?.arrive(arrival);
+  ledger.keyObjects.sighted(viewOf(record), moment)?.arrive(arrival);
 }
 
 const NO_CHOICES: Partial<Choices> = {

@@ -37,25 +37,32 @@ describe.each([
     expect(await fixture.labels('target')).toEqual([]);
   });
 
-  test('waits its time although the clock was slow', async () => {
+  test('repeats a step 2 that a slow clock has dated, and then waits its time', async () => {
     const fixture = await moved();
     setClock(-365);
     const [, second] = await retire(fixture);
     expect(second?.stages[0]?.notes).toContainEqual(expect.stringContaining('CHECK THE CLOCK'));
-    setClock(29);
+    setClock(40);
+    const early = await fixture.retire(4, 3);
+    expect([waits(early), early.next]).toEqual([['step'], 'keyferry retire --step 2']);
+    await fixture.retire(0, 2);
+    setClock(69);
     expect(waits(await fixture.retire(4, 3))).toEqual(['step']);
-    setClock(31);
-    const third = await fixture.retire(4, 3);
-    expect(waits(third)).toEqual(['signatures']);
-    expect(third.stages[0]?.notes).toContainEqual(expect.stringContaining('if a slow clock has dated step 2'));
+    setClock(71);
+    expect(waits(await fixture.retire(4, 3))).toEqual(['signatures']);
   });
 
-  test('is not destroyed while its step 2 lies in the future', async () => {
+  test('repeats a step 2 that lies in the future, and then waits its time', async () => {
     const fixture = await moved();
     setClock(365);
     await retire(fixture);
     setClock(40);
     expect((await fixture.keyferry('retire', '--step', '3', '--yes')).stdout).toContain('is in the future');
+    await fixture.retire(0, 2);
+    setClock(69);
+    expect(waits(await fixture.retire(4, 3))).toEqual(['step']);
+    setClock(71);
+    expect(waits(await fixture.retire(4, 3))).toEqual(['signatures']);
   });
 
   test('has its applications tried after step 2', async () => {

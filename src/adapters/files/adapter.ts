@@ -49,7 +49,7 @@ export const files: FilesAdapter = {
   conversionNotes,
   readManifest,
   manifestRows: (path) => new ManifestIndex(path),
-  newOwner: (reads) => new ListedFileOwner(reads),
+  newOwner: (reads, names) => new ListedFileOwner(reads, names),
   readRecord,
   changedOriginal,
   isResultKey,

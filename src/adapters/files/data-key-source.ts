@@ -118,7 +118,7 @@ const TWO_ALPHABETS = 'it can be base64 or base64url, and the other rows have bo
 /** A record knows the recipient also if its certificate is not on the device. */
 async function namesInMessage(run: KekRun, path: string, key: KeyRef): Promise<readonly Uint8Array[]> {
   const { id, label } = key.locator;
-  const { original, result } = readRecord(path) ?? {};
+  const { original, result } = readRecord(path, run.names) ?? {};
   const recorded = [original, result].flatMap(
     (each) => (each && hasRecordedName(each, key.locator) && each.recipient) || [],
   );
@@ -173,7 +173,7 @@ export async function dataKeyOutputs(run: KekRun, path: string, args: Arguments)
   const data = await readDataKey(run, path, args);
   const { mechanism, bytes } = data;
   // A row of the new manifest has the chosen algorithm in the column `algorithm`.
-  const result = args.algorithm === mechanism ? undefined : readRecord(path)?.result;
+  const result = args.algorithm === mechanism ? undefined : readRecord(path, run.names)?.result;
   const isNewRow = result?.isChosen === true && result.algorithm !== mechanism && describes(args, result);
   const chosen = String(args['new-algorithm'] || (isNewRow ? result.algorithm : ''));
   const [, most = 0] = dataKeyAlgorithm(mechanism)?.lengths?.(bytes.length) ?? [];

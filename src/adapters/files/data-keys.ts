@@ -8,7 +8,6 @@ import { appendFileSync, readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import type { Encryption, ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import { recordedKey } from '../../device/built-in/file-record.ts';
 import type { Arguments } from '../../device/kit/action.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { canChangeTo } from '../../primitives/formats/encrypted-data/cms-recipient.ts';
@@ -24,7 +23,7 @@ import { kekRecord, keyInWords, newAlgorithm, serviceFormatOf } from './keks.ts'
 import { markOfKey } from './listed/result-proof.ts';
 import { changed, writeResult } from './reencryption.ts';
 
-type KeyRun = Pick<FilesConnection, 'devices' | 'keys' | 'salt' | 'certificateFolders'>;
+type KeyRun = Pick<FilesConnection, 'devices' | 'names' | 'keys' | 'salt' | 'certificateFolders'>;
 
 interface DataKeyChange {
   readonly path: string;
@@ -147,6 +146,7 @@ async function writeKey(
     sha256: String(args.sha256 ?? ''),
     oldKey,
     devices: run.devices,
+    names: run.names,
   };
   return await writeResult(conversion, async ({ source, size, result }) => {
     const buffer = Buffer.alloc(Math.min(size, HEAD_BYTES));
@@ -194,7 +194,7 @@ async function writeKey(
 }
 
 const encryptionOf = ({ locator }: KeyRef, { mechanism, iv }: WrappedKey, aad: string): Encryption => ({
-  ...recordedKey(locator),
+  key: locator,
   algorithm: mechanism,
   iv: Buffer.from(iv ?? []).toString('hex'),
   aad,

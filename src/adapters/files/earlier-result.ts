@@ -82,7 +82,7 @@ export async function earlierFindings(path: string, row: BoundRow, run: KekRun):
   if ((await statIfThere(original)) !== null)
     return [block(`${original} is left from an earlier re-encryption; delete it if nobody needs it any more`)];
   // Another run may be writing both files. It writes the record first.
-  if ((await statIfThere(resultPath(path))) !== null && readRecord(path) === null)
+  if ((await statIfThere(resultPath(path))) !== null && readRecord(path, run.names) === null)
     return [block(`${resultPath(path)} already exists, and keyferry did not write it`)];
   return await folderFindings(path);
 }

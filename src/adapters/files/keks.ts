@@ -5,7 +5,7 @@ import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { boundDevice, type FilesConnection } from '../../device/built-in/connection.ts';
 import { type KeyRecord, type KeyRef, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 
-export type KekRun = Pick<FilesConnection, 'devices' | 'keys' | 'certificateFolders' | 'fileStates'>;
+export type KekRun = Pick<FilesConnection, 'devices' | 'names' | 'keys' | 'certificateFolders' | 'fileStates'>;
 
 const NO_USE: KekFacts = { opens: [], seals: [] };
 

@@ -7,8 +7,7 @@ import { constants, fstatSync } from 'node:fs';
 import { type FileHandle, open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FilesConnection } from '../../device/built-in/connection.ts';
-import type { Encryption, FileMark, ReencryptionRecord } from '../../device/built-in/file-record.ts';
-import { recordedKey } from '../../device/built-in/file-record.ts';
+import type { Encryption, FileMark, NamesOfKeys, ReencryptionRecord } from '../../device/built-in/file-record.ts';
 import type { OpenDevices } from '../../device/built-in/file-states.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import {
@@ -30,6 +29,7 @@ import {
   oldFilePath,
   partPath,
   readListedFile,
+  readRecord,
   removeParts,
   resultPath,
   rowDigestOf,
@@ -53,7 +53,7 @@ export interface Reencryption {
  * `verification-failed` or `disk-full`, and with the error of `requireRunning` if the run has to stop.
  */
 export async function reencrypt(
-  { requireRunning, progress, salt, devices }: FilesConnection,
+  { requireRunning, progress, salt, devices, names }: FilesConnection,
   request: Reencryption,
 ): Promise<ReencryptionRecord> {
   const { path } = request;
@@ -63,7 +63,14 @@ export async function reencrypt(
     // Each byte is encrypted once and checked once.
     progress.add(path, bytes / 2);
   };
-  const conversion = { path, modified: request.modified, sha256: request.sha256, oldKey: request.from.key, devices };
+  const conversion = {
+    path,
+    modified: request.modified,
+    sha256: request.sha256,
+    oldKey: request.from.key,
+    devices,
+    names,
+  };
   return await writeResult(conversion, async ({ source, sourcePath, size, result }) => {
     const ivBytes = request.from.iv.length;
     const { buffer: beginning } = await source.read(Buffer.alloc(ivBytes), 0, ivBytes, 0);
@@ -128,6 +135,7 @@ interface WrittenResult extends Required<Pick<ReencryptionRecord, 'oldKey' | 'ne
 interface Conversion extends Pick<Reencryption, 'path' | 'modified' | 'sha256'> {
   readonly oldKey: KeyRef;
   readonly devices: OpenDevices;
+  readonly names: NamesOfKeys;
 }
 
 /**
@@ -135,12 +143,12 @@ interface Conversion extends Pick<Reencryption, 'path' | 'modified' | 'sha256'> 
  * checked. Until then, an earlier result stays. The file itself is never changed.
  */
 export async function writeResult(
-  { path, modified, sha256, oldKey, devices }: Conversion,
+  { path, modified, sha256, oldKey, devices, names }: Conversion,
   write: (files: ResultFiles) => Promise<WrittenResult>,
 ): Promise<ReencryptionRecord> {
   const part = partPath(path);
   return await withFiles(path, async (openFile) => {
-    const reading = await readListedFile(path);
+    const reading = await readListedFile(path, readRecord(path, names));
     const finished = await finishedMigration(path, reading, oldKey, devices);
     const earlier = finished ?? reading.latest?.earlier;
     const replaces = finished === null ? reading.inPlace : null;
@@ -172,10 +180,11 @@ export async function writeResult(
       await result.sync();
       const mark = fileStampOf(fstatSync(result.fd, { bigint: true }));
       await written.check?.(mark.size);
+      const named = names.newestAt === 0 ? {} : { namedAt: names.newestAt };
       const record: ReencryptionRecord = {
         format: 2,
-        original: { ...original, ...written.original },
-        result: { ...mark, sha256: written.digests.result, ...written.result },
+        original: { ...original, ...written.original, ...named },
+        result: { ...mark, sha256: written.digests.result, ...written.result, ...named },
         proof: written.proof,
         rowDigest: rowDigestOf(sha256, written.digests.result),
         oldKey: written.oldKey,
@@ -201,7 +210,7 @@ export const changed = (path: string, how: string): KeyferryError =>
   new KeyferryError('file-changed', `${path}: ${how}`);
 
 const encryptionOf = ({ key, algorithm, iv, aad, isIvInFront }: Omit<ContentKey, 'device'>): Encryption => ({
-  ...recordedKey(key.locator),
+  key: key.locator,
   algorithm,
   iv: Buffer.from(iv).toString('hex'),
   aad: Buffer.from(aad).toString('hex'),

@@ -74,7 +74,10 @@ export const resultFor = (
     const { path } = args;
     const row = rowIn(args, args['old-key'], args['new-key']);
     const finding = await judgeEarlierResult(path, row, connection);
-    const waiting = finding === ONLY_CONFIRMED ? recordWithoutOriginal(await readListedFile(path)) : null;
+    const waiting =
+      finding === ONLY_CONFIRMED
+        ? recordWithoutOriginal(await readListedFile(path, readRecord(path, connection.names)))
+        : null;
     if (waiting !== null) {
       if (!mayExpose) throw changed(path, ONLY_RESULT_IS_LEFT);
       const record = await confirmByDigest(
@@ -87,7 +90,7 @@ export const resultFor = (
       return done(outputs);
     }
     if (finding === null || finding.level === 'note') return done(outputsOf(path, await create(), connection));
-    const { state, record } = (await readListedFile(path)).current;
+    const { state, record } = (await readListedFile(path, readRecord(path, connection.names))).current;
     if (finding.level !== 'duplicate' || state !== 'ready') throw changed(path, finding.reason);
     return done(outputsOf(path, record, connection));
   });
@@ -113,7 +116,7 @@ export const reconcileResult = <Input extends ObjectShape>(
   const path = String((args as { readonly path?: unknown }).path);
   const earlier = expectation?.kind === 'named' ? expectation.name : NO_RESULT;
   return readAlone(connection, path, async () => {
-    const record = readRecord(path);
+    const record = readRecord(path, connection.names);
     const version = await resultVersion(path);
     if ((await statIfThere(partPath(path))) !== null)
       return { state: 'unfinished', outputs: { path: resultPath(path) } };

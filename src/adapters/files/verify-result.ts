@@ -1,5 +1,6 @@
 /** Checks a re-encrypted file for `keyferry verify`. */
 
+import type { FileServices } from '../../device/built-in/connection.ts';
 import type { FileReading } from '../../device/built-in/file-record.ts';
 import type { ListedRow, OpenDevices } from '../../device/built-in/file-states.ts';
 import type { FileVerification } from '../../device/built-in/files-adapter.ts';
@@ -24,11 +25,11 @@ const UNDECLARED =
  * and has the content of the old file.
  */
 export async function verifyResult(
-  devices: OpenDevices,
+  { devices, names }: Pick<FileServices, 'devices' | 'names'>,
   path: string,
   manifest: string | null,
 ): Promise<FileVerification> {
-  const owner = OWNERS.get(devices) ?? new ListedFileOwner('each-time');
+  const owner = OWNERS.get(devices) ?? new ListedFileOwner('each-time', names);
   OWNERS.set(devices, owner);
   try {
     const file = await owner.observe(path);
@@ -36,7 +37,7 @@ export async function verifyResult(
     const isRewritten = name === 'rewritten';
     if (isRewritten && !isAuthenticated(file) && !(await isDeclared(file, rowsFor(owner, path, manifest), devices)))
       throw new KeyferryError('file-changed', UNDECLARED, { scope: 'item' });
-    const proof = isRewritten ? null : await proveResult(path, devices, { isThorough: true });
+    const proof = isRewritten ? null : await proveResult(path, devices, { isThorough: true, current: file.current });
     if (objection !== null) throw new KeyferryError('data-invalid', objection, { scope: 'item' });
     return proof === null ? NOT_COMPARED : { ...proof, result: 'same' };
   } catch (error) {

@@ -61,14 +61,14 @@ const stopped = (): never => {
 };
 
 /** A plan only previews actions. */
-const OF_PLANS: Omit<FileServices, 'devices' | 'judgeRetirement'> = {
+const OF_PLANS: Omit<FileServices, 'devices' | 'names' | 'judgeRetirement'> = {
   requireRunning: () => undefined,
   progress: { begin: stopped, add: stopped },
   writtenFiles: { run: '', hasWritten: stopped },
   notice: stopped,
 };
 
-type Services = Pick<FileServices, 'devices' | 'judgeRetirement'> &
+type Services = Pick<FileServices, 'devices' | 'names' | 'judgeRetirement'> &
   Partial<FileServices> & { readonly isWriting?: boolean; readonly moved?: MovedFiles | undefined };
 
 /** Adds the built-in roles to the devices of a plan or a run. */

@@ -7,6 +7,7 @@ import type { ObjectShape } from '../../primitives/schema/shape.ts';
 import type { BoundDevice } from '../adapter.ts';
 import type { ActingConnection } from '../kit/acting-device.ts';
 import type { Action } from '../kit/action.ts';
+import type { NamesOfKeys } from './file-record.ts';
 import type { FileHistory, FileStates, OpenDevices } from './file-states.ts';
 
 export interface RetirementVerdict {
@@ -19,6 +20,7 @@ export interface RetirementVerdict {
 /** A run offers all services. A plan changes nothing, so it offers only `devices` and `judgeRetirement`. */
 export interface FileServices {
   readonly devices: OpenDevices;
+  readonly names: NamesOfKeys;
   /** Decides whether a retired key has been unused for `days`. The reason is the end of a sentence about the key. */
   judgeRetirement(key: KeyRecord, days: number): RetirementVerdict;
   /** Only in a run: records that a retired key has a use again, so that its waiting time ends. */

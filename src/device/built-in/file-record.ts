@@ -3,7 +3,6 @@
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import { hasName, labelWithoutVersion } from '../../primitives/keys/key-name.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
-import { renamesOn } from '../../primitives/keys/renames.ts';
 
 /** Identifies one version of a file. The digest decides. The other fields only avoid reading the file. */
 export interface FileMark {
@@ -34,38 +33,40 @@ export interface Encryption {
   readonly isChosen?: true;
   /** For a CMS message: the element that names the certificate of the key, in hex. */
   readonly recipient?: string | undefined;
-  /** The time of the newest rename that was known for the device of `key`. Only later renames apply to that name. */
+  /** The rank of the newest rename that was known when `key` had its name. Only later renames apply to that name. */
   readonly namedAt?: number | undefined;
   /** The former names of the key. `withPresentNames` sets them. */
   readonly formerKeys?: readonly Locator[] | undefined;
 }
 
-/** Returns the fields with which a new record names a key. */
-export function recordedKey(key: Locator): Pick<Encryption, 'key' | 'namedAt'> {
-  const namedAt = renamesOn(key.serial)?.newestAt;
-  return namedAt === undefined ? { key } : { key, namedAt };
+/** What a record needs to know about renamed keys. records/identity/names.ts implements it. */
+export interface NamesOfKeys {
+  /** The rank of the newest rename, or 0. */
+  readonly newestAt: number;
+  presentName(key: Locator, rank: number): Locator;
+  formerNames(key: Locator): readonly Locator[];
 }
 
+/** For a reader that has no ledger, or compares no names. */
+export const NO_RENAMES: NamesOfKeys = { newestAt: 0, presentName: (key) => key, formerNames: () => [] };
+
 /** Returns the record with the names that its keys have today. */
-export function withPresentNames(record: ReencryptionRecord): ReencryptionRecord {
-  const { replaces, earlier } = record;
-  const [original, result] = [withPresentName(record.original), withPresentName(record.result)];
-  if (original === record.original && result === record.result && !replaces && !earlier) return record;
+export function withPresentNames(record: ReencryptionRecord, names: NamesOfKeys): ReencryptionRecord {
+  if (names.newestAt === 0) return record;
+  const { original, result, replaces, earlier } = record;
   return {
     ...record,
-    original,
-    result,
-    ...(replaces && { replaces: withPresentNames(replaces) }),
-    ...(earlier && { earlier: withPresentNames(earlier) }),
+    original: withPresentName(original, names),
+    result: withPresentName(result, names),
+    ...(replaces && { replaces: withPresentNames(replaces, names) }),
+    ...(earlier && { earlier: withPresentNames(earlier, names) }),
   };
 }
 
-function withPresentName<Version extends Encryption>(version: Version): Version {
-  const renames = version.key && renamesOn(version.key.serial);
-  if (!renames) return version;
-  const key = renames.presentName(version.key, version.namedAt ?? 0);
-  const formerKeys = renames.formerNames(key);
-  return formerKeys.length === 0 ? version : { ...version, key, namedAt: renames.newestAt, formerKeys };
+function withPresentName<Version extends Encryption>(version: Version, names: NamesOfKeys): Version {
+  const key = version.key && names.presentName(version.key, version.namedAt ?? 0);
+  const formerKeys = key ? names.formerNames(key) : [];
+  return formerKeys.length === 0 ? version : { ...version, key, namedAt: names.newestAt, formerKeys };
 }
 
 /** A fingerprint with its salt in hex. */

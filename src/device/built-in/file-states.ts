@@ -1,8 +1,9 @@
 /** Declares the states of a listed file, and their one owner. src/adapters/files/listed implements them. */
+
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import type { BoundDevice } from '../adapter.ts';
 import type { DescribedFile, FileForm, ManifestRow, SourceFile } from './described-files.ts';
-import type { FileReading, ReencryptionRecord } from './file-record.ts';
+import type { FileReading, NamesOfKeys, ReencryptionRecord } from './file-record.ts';
 
 export type Cells = ManifestRow['values'];
 
@@ -71,6 +72,7 @@ export interface PlacedResult extends Pick<CutOver, 'iv'> {
 
 /** Shows a cut-over whose record is gone. */
 export interface FileHistory {
+  readonly names: NamesOfKeys;
   readonly isDataKey: boolean;
   /** Returns the cut-over from the key with this name. */
   cutOverFrom(path: string, key: string): CutOver | undefined;

@@ -4,9 +4,9 @@
  */
 
 import type { Locator } from '../../primitives/keys/key-record.ts';
-import type { FileAction } from './connection.ts';
+import type { FileAction, FileServices } from './connection.ts';
 import type { ManifestRow, SourceFile } from './described-files.ts';
-import type { FileReading, ReencryptionRecord } from './file-record.ts';
+import type { FileReading, NamesOfKeys, ReencryptionRecord } from './file-record.ts';
 import type { FileStates, ManifestRows, OpenDevices } from './file-states.ts';
 
 export interface FilesAdapter {
@@ -21,17 +21,21 @@ export interface FilesAdapter {
   readManifest(path: string): { readonly rows: readonly ManifestRow[] };
   manifestRows(path: string): ManifestRows;
 
-  newOwner(reads: 'once' | 'each-time'): FileStates;
-  readRecord(path: string): ReencryptionRecord | null;
+  newOwner(reads: 'once' | 'each-time', names: NamesOfKeys): FileStates;
+  readRecord(path: string, names: NamesOfKeys): ReencryptionRecord | null;
   /** Returns the path of an old version under this key that has been written since its cut-over, or null. */
-  changedOriginal(file: FileReading, key: Locator): Promise<string | null>;
+  changedOriginal(file: FileReading, key: Locator, names: NamesOfKeys): Promise<string | null>;
   /** True if this key has encrypted the result. The name of the key counts unless its material is seen to differ. */
   isResultKey(path: string, record: ReencryptionRecord, key: Locator, devices: OpenDevices): Promise<boolean>;
 
   /** Returns the serial numbers of the devices that the proofs below need for this file. */
   serialsToProve(path: string, record: ReencryptionRecord, isRollback: boolean): Promise<readonly string[]>;
   readsOriginal(path: string, record: ReencryptionRecord, devices: OpenDevices): Promise<boolean>;
-  verifyResult(devices: OpenDevices, path: string, manifest: string | null): Promise<FileVerification>;
+  verifyResult(
+    run: Pick<FileServices, 'devices' | 'names'>,
+    path: string,
+    manifest: string | null,
+  ): Promise<FileVerification>;
 }
 
 export interface FileVerification {

@@ -1,5 +1,5 @@
 /** The other needs learn from migrations, runs and the ledger where to look. So keyferry must be able to read them. */
-import { whyUnrecognised } from '../../records/ledger/rename-notes.ts';
+import { whyUnrecognised } from '../../records/identity/rename-notes.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { ObjectAtRisk } from '../at-risk.ts';
 

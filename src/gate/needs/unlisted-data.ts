@@ -8,6 +8,7 @@ import { changesFormat, conventionsOf, RSA_PADDINGS } from '../../device/convent
 import { canReadData, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
 import { isOff } from '../../records/ledger/entry.ts';
 import { DATA_REASONS } from '../../records/plans/causes.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { describedCopies } from '../copy/describe.ts';
@@ -32,10 +33,13 @@ function statementFor({ context, question, old }: KeyAtRisk): string | null {
   return context.ledger.statementOf(old.record, question.statement);
 }
 
-/** Call this only if no statement covers the key. True if a general one exists, and is thus older than the key. */
+/** Call this only if no statement covers the key. True if one exists for its name, and is thus older than the key. */
 function hasOlderStatement({ context: { ledger }, question, old }: KeyAtRisk): boolean {
-  const general = [question, ...ledger.consentsOf(old.record.locator.serial)];
-  return general.some(({ statement }) => statement !== undefined && !ledger.covers(statement, old.record));
+  const consents = ledger.consentsOf(old.record.locator.serial);
+  if (consents.some((choices) => choices.statementFor(namedKey(old.record)) !== undefined)) return true;
+  return [question, ...consents].some(
+    ({ statement }) => statement !== undefined && !ledger.covers(statement, old.record),
+  );
 }
 
 /** A row under `leave` accepts a copy that nothing has compared, but does not show that the copy decrypts. */

@@ -21,7 +21,7 @@ export async function withReaders<Opened extends OpenedDevices>(
   const serials = laterSerials(
     ledger,
     old.map(({ description }) => description.serial),
-    fileStates ?? files.newOwner('each-time'),
+    fileStates ?? files.newOwner('each-time', ledger.names),
   );
   const { devices, close } = await withDevicesBySerial(caller, opened, { serials, known, open });
   const readers = [...devices].filter(([, device]) => !old.some((each) => isPretence(each, device)));

@@ -4,6 +4,7 @@
  */
 
 import type { DeviceSettings } from '../../device/adapter.ts';
+import type { NamesOfKeys } from '../../device/built-in/file-record.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import { itemFiles } from '../../plan/selection/sources.ts';
 import type { Json, Playbook } from '../../playbook/model.ts';
@@ -23,6 +24,7 @@ interface ResultDevices {
   /** True if the plan exists already, and its files are to be replaced or put back. */
   readonly needsManifest?: boolean;
   readonly fileStates?: FileStates | undefined;
+  readonly names: NamesOfKeys;
   /** With these, no record is read. */
   readonly serials?: ReadonlySet<string> | undefined;
 }
@@ -83,13 +85,14 @@ async function serialsOfResults({
   isRollback,
   needsManifest = false,
   fileStates,
+  names,
   serials: planned,
 }: Omit<ResultDevices, 'known' | 'open'>): Promise<ReadonlySet<string>> {
   const serials = new Set<string>();
   const isCommitting = each.some(({ spec }) => spec.establishes === 'result-in-place');
   if (over?.kind !== 'files' || !isCommitting) return serials;
   if (planned !== undefined) return planned;
-  const owner = fileStates ?? over.adapter.newOwner('each-time');
+  const owner = fileStates ?? over.adapter.newOwner('each-time', names);
   // The planner reports a manifest or a record that cannot be read.
   const listed = await itemFiles(over, { inputs, steps: {} }, { fileStates }).catch(operatorError);
   // Without its devices, each file of a planned run would fail, and nothing would name the cause.

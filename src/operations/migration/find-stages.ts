@@ -16,11 +16,10 @@ import { operatorError } from '../../primitives/errors/or-error.ts';
 import { keptName } from '../../primitives/keys/compact-record.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
 import { type KeyRecord, type Locator, locatorName, shownName } from '../../primitives/keys/key-record.ts';
-import { formsOfAllNames } from '../../primitives/keys/renames.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
+import { renameNotes } from '../../records/identity/rename-notes.ts';
 import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../records/ledger/ledger.ts';
-import { renameNotes } from '../../records/ledger/rename-notes.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
 import { refuseSwappedDevices } from '../devices/swapped-devices.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
@@ -82,12 +81,13 @@ export async function findKeyStages(
   work: OpenMigration,
   leave: LeaveList | null,
   witness?: {
-    surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed']): void | Promise<void>;
+    surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed'], names: Ledger['names']): void | Promise<void>;
     readonly appeared?: readonly Explained[];
   },
 ): Promise<FoundStages> {
   const { migration, options } = work;
   const ledger = await ledgerIn(options.home, options);
+  if (leave !== null) leave.names = ledger.names;
   await requireEscrowDevice(work, ledger);
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] }, ledger);
   // Two tokens of some modules have the same number, and the plans explain how to tell those apart.
@@ -98,7 +98,7 @@ export async function findKeyStages(
   ledger.noteName({ name: migration.from, serial });
   work.surveyed.serial = serial;
   const listed = await listedIn(work, records, { serial, ledger });
-  await witness?.surveyed(survey.keys, listed);
+  await witness?.surveyed(survey.keys, listed, ledger.names);
   const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
   if (leftKeys) await work.caller.notice(leftKeys);
   // A command that goes on has these notes in its check.
@@ -134,9 +134,9 @@ export async function findKeyStages(
     // The plan reports the mistakes of a manifest that cannot be read.
     const hasFiles = (key: Locator): boolean =>
       rows?.problem !== null ||
-      rows.namesOf(formsOfAllNames(key)).size > 0 ||
-      ledger
-        .namesOf(key)
+      rows.namesOf(ledger.names.formsOf(key)).size > 0 ||
+      ledger.names
+        .allNames(key)
         .flatMap((each) => ledger.files.of(each))
         .some(({ manifest }) => manifest !== other);
     manifests.set(name, {

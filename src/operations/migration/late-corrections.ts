@@ -49,7 +49,7 @@ export function lateCorrections(
     if (arrival.kind === 'successor' && (isGone || asksForAnother(work, record, arrival))) continue;
     // The same holds for a copy that is lost and moves again.
     if (arrival.kind !== 'successor' && (route === 'move' || route === 'move-pair')) continue;
-    const label = givenLabel(arrival, record);
+    const label = givenLabel(arrival, record, ledger);
     const listing = listed?.get(locatorName(record.locator));
     // A prepared key has the names and the rights that people have given it.
     if (isPreparedKey(ledger.find(record), arrival.locator.id)) continue;
@@ -89,7 +89,7 @@ function misnamedEscrowCopy(record: KeyRecord, { ledger, listed }: Omit<Arrivals
   if (listing === undefined || record.class === 'public' || record.versionOf !== undefined) return null;
   const arrival = ledger.find(record)?.arrivals.findLast(({ state, by }) => state === 'holds' && by.isEscrow);
   if (arrival === undefined) return null;
-  const label = givenLabel(arrival, record);
+  const label = givenLabel(arrival, record, ledger);
   return label === null || !isMisnamed(label, listing, { record, arrival, ledger }) ? null : { name: label, arrival };
 }
 
@@ -124,12 +124,11 @@ export function asksForAnother(work: OpenMigration, key: KeyRecord, successor: A
 }
 
 /** Returns the label that a run has given to the new key, or null if that is unknown. */
-function givenLabel({ by, kind, locator }: Arrival, source: KeyRecord): string | null {
+function givenLabel({ by, kind, locator }: Arrival, source: KeyRecord, ledger: Ledger): string | null {
   // A check also finds copies that other tools have named.
   if (by.run === null) return null;
   if (kind !== 'service-copy') return labelText(locator.label) ?? null;
-  if (by.aliasLabels === undefined) return null;
-  return by.aliasLabels.get(locatorName(source.locator)) ?? source.label;
+  return by.aliasLabels?.get(ledger.find(source)?.id ?? -1) ?? null;
 }
 
 /** A key that somebody has renamed since its arrival, on either device, is no mistake of the list. */
@@ -139,7 +138,7 @@ function isMisnamed(
   { record, arrival, ledger }: { readonly record: KeyRecord; readonly arrival: Arrival; readonly ledger: Ledger },
 ): boolean {
   const formerLabels = (key: Locator): string[] =>
-    ledger.renames.formerNames(key).flatMap((name) => labelText(name.label) ?? []);
+    ledger.names.formerNames(key).flatMap((name) => labelText(name.label) ?? []);
   const listed = newName?.label === undefined ? [record.label, ...formerLabels(record.locator)] : [newName.label];
   return ![label, ...formerLabels(arrival.locator)].some((given) => listed.some((each) => fitsLabel(given, each)));
 }

@@ -38,6 +38,7 @@ export async function listedIn(
   const match = (others: readonly LoneObject[], needless: readonly Locator[] = []): ReturnType<typeof listedKeys> =>
     listedKeys(list, keys, {
       device: migration.from,
+      names: ledger.names,
       formerKeys: [...formerKeys, ...needless],
       objects: others.map(({ kind, id, label }) => ({ class: kind, id, label })),
     });

@@ -1,5 +1,7 @@
 /** Recognises an unfinished conversion whose plan no longer fits its files or their rows. */
+
 import type { FileRow } from '../../device/built-in/described-files.ts';
+import { NO_RENAMES } from '../../device/built-in/file-record.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { statIfThere } from '../../primitives/storage/read-file.ts';
@@ -25,7 +27,10 @@ const cellsOf = ({ values }: FileRow): string => JSON.stringify(Object.entries(v
 /** True if people have corrected or removed the row of a file that the run would still convert by its old row. */
 export async function hasCorrectedRows(home: string, run: string, manifest: string | undefined): Promise<boolean> {
   if (manifest === undefined) return false;
-  const listed = await (await loadFileJob()).files.newOwner('each-time').filesIn(manifest).catch(operatorError);
+  const listed = await (await loadFileJob()).files
+    .newOwner('each-time', NO_RENAMES)
+    .filesIn(manifest)
+    .catch(operatorError);
   // The next plan reports the mistakes of the manifest.
   if (listed instanceof KeyferryError) return false;
 

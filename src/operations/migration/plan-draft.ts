@@ -13,6 +13,7 @@ import { keptName, sharedText } from '../../primitives/keys/compact-record.ts';
 import { formsOfKey, formsOfName } from '../../primitives/keys/key-name.ts';
 import { type Locator, locatorName, shownLabel, shownName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
+import type { Names } from '../../records/identity/names.ts';
 import type { Decision } from '../../records/ledger/entry.ts';
 import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import { type Listing, namedKey } from '../../records/plans/key-list.ts';
@@ -50,6 +51,7 @@ export class PlanDraft {
   /** The keys that get a copy or a successor, or have one. Only a migration between two clusters keeps them. */
   readonly #sharable: Locator[] = [];
   readonly #leave: LeaveList | null;
+  #rowOf: ReturnType<typeof rowFinder> | undefined;
   #objects: Awaited<ReturnType<typeof loneObjects>> = [];
   #listed: ReadonlyMap<string, Listing> | null = null;
 
@@ -59,12 +61,17 @@ export class PlanDraft {
   }
 
   /** Every object counts as one without a stage, until a plan has it. */
-  async surveyed(keys: readonly SurveyedKey[], listed: ReadonlyMap<string, Listing> | null): Promise<void> {
+  async surveyed(
+    keys: readonly SurveyedKey[],
+    listed: ReadonlyMap<string, Listing> | null,
+    names: Names,
+  ): Promise<void> {
     const { list, from, to } = this.#work;
     this.#listed = listed;
     this.#objects = await loneObjects(this.#work);
     const objects = new Set(this.#objects.map(({ kind, id, label }) => listedName({ class: kind, id, label })));
-    const rowOf = list && rowFinder(list);
+    const rowOf = list && rowFinder(list, names);
+    this.#rowOf = rowOf;
     const along = versionsAlong(
       this.#work,
       keys.map(({ record }) => record),
@@ -185,8 +192,8 @@ export class PlanDraft {
 
   /** The objects that are no keys, that no key takes along, and that no stage has. */
   #otherObjects(stages: readonly SavedStage[]): readonly OtherObject[] {
-    const { list, from, to } = this.#work;
-    const rowOf = list && rowFinder(list);
+    const { from, to } = this.#work;
+    const rowOf = this.#rowOf;
     const planned = new Set(
       stages.flatMap(({ name, plan }) =>
         name === 'objects'

@@ -51,11 +51,10 @@ export async function planMigration(
   for (const stage of options.items && !isSaving ? stages.map((each) => ({ ...each, listsKeys: true })) : stages) {
     if (saved === undefined && !isSaving && planned.isCutOverAlready(stage)) continue;
     const hasFiles = stage.input?.manifest !== undefined;
-    if (hasFiles)
-      known ??= {
-        ledger: await ledgerIn(options.home, options),
-        fileStates: (await loadFileJob()).files.newOwner('once'),
-      };
+    if (hasFiles && known === undefined) {
+      const ledger = await ledgerIn(options.home, options);
+      known = { ledger, fileStates: (await loadFileJob()).files.newOwner('once', ledger.names) };
+    }
     const plan = await planned.add(stage, since, hasFiles ? known : undefined);
     stageTasks.add(stage, plan);
     file?.add(stage, plan);

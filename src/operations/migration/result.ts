@@ -101,7 +101,7 @@ export async function followedBy(work: OpenMigration, ledger: Ledger): Promise<F
   const { serial } = work.surveyed;
   const found =
     findMigration(ledger, { file: migration.file, serial }) ??
-    follow(ledger, await currentOf(migration, options), serial);
+    follow(ledger, await currentOf(migration, options, ledger.names), serial);
   return { ...found, from, to };
 }
 

@@ -227,7 +227,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
     keys: taken,
     unstated,
     input,
-  } = step === 3 ? statedKeys(work, due, listed) : { keys: due, unstated: [], input: keys.inputFor(due) };
+  } = step === 3 ? statedKeys(work, due, { listed, ledger }) : { keys: due, unstated: [], input: keys.inputFor(due) };
   // Step 2 itself settles the tasks of the keys that it takes.
   const settled = new Set(step === 2 ? due : []);
   const working = workingKeyTasks(keys.entriesOf(ready.filter((key) => !settled.has(key))), migration, step);
@@ -270,7 +270,7 @@ async function ownKeys(
     all.map(({ key }) => key),
     { ...device, objects: others },
   );
-  const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave);
+  const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave, device.ledger.names);
   const isLeft = ({ key, result }: CheckedKey): boolean =>
     result.decision !== undefined || Boolean(leave?.find({ kind: key.kind, ...key.locator }));
   return { own: all.filter((each) => isListed(each, listed) && !isLeft(each)), listed };

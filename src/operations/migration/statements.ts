@@ -1,8 +1,10 @@
 /** Gives the destruction its statement if the owners have written theirs into the list of keys. */
+
 import { basename } from 'node:path';
 import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import type { KeyView } from '../../records/ledger/entry.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 import { type Listing, statementOf } from '../../records/plans/key-list.ts';
 import { givenInputs, type Stage } from './stage.ts';
 import type { Work } from './work.ts';
@@ -20,11 +22,15 @@ interface StatedKeys extends Pick<Stage, 'input'> {
 export function statedKeys(
   work: Work,
   keys: readonly KeyView[],
-  listed: ReadonlyMap<string, Listing> | null,
+  { listed, ledger }: { readonly listed: ReadonlyMap<string, Listing> | null; readonly ledger: Ledger },
 ): StatedKeys {
-  const statement = ({ locator }: KeyView): string | undefined => statementOf(listed?.get(locatorName(locator)));
+  const written = ({ locator }: KeyView): string | undefined => statementOf(listed?.get(locatorName(locator)));
+  const statement = (key: KeyView): string | undefined =>
+    ledger.consentsOf(key.locator.serial).some((choices) => ledger.rowStatementOf(key, choices) === written(key))
+      ? written(key)
+      : undefined;
   const texts = new Set(keys.flatMap((key) => statement(key) ?? []));
-  if (givenInputs(work).elsewhere || texts.size === 0) return { keys, unstated: [] };
+  if (givenInputs(work).elsewhere || !keys.some(written)) return { keys, unstated: [] };
   const quotes = [...texts].map((text) => `"${text}"`);
   const file = basename(work.migration.keys ?? '');
   return {

@@ -1,20 +1,22 @@
 /** Owns the current files of a project: it reads its migrations, and reads them again when people edit them. */
 
 import { logsUse } from '../../device/abilities.ts';
+import { seenTogether } from '../../records/identity/listings.ts';
+import type { Names } from '../../records/identity/names.ts';
+import { recordRenames } from '../../records/identity/rename-records.ts';
 import type { CurrentMigration } from '../../records/ledger/current-migration.ts';
 import { manifestsIn } from '../../records/ledger/ledger.ts';
 import type { Project } from '../../records/ledger/project.ts';
-import { recordRenames } from '../../records/ledger/rename-records.ts';
 import type { TrustRecord } from '../../records/ledger/trust-record.ts';
 import { recordWorking } from '../../records/ledger/working-again.ts';
 import { type GivenMigration, readMigrations } from './read-migration.ts';
 
-export async function openProject(home: string, given: GivenMigration): Promise<Project> {
-  let found = await readMigrations(home, given);
+export async function openProject(home: string, given: GivenMigration, names: Names): Promise<Project> {
+  let found = await readMigrations(home, given, names);
   let reading: Promise<void> | undefined;
   let trust: Promise<TrustRecord> | undefined;
   const readAgain = async (): Promise<void> => {
-    found = await readMigrations(home, given).finally(() => {
+    found = await readMigrations(home, given, names).finally(() => {
       reading = undefined;
     });
   };
@@ -36,9 +38,12 @@ export async function openProject(home: string, given: GivenMigration): Promise<
     },
     recordWorking: (sighting) => recordWorking(home, sighting),
     recordRenames: (renames) => recordRenames(home, renames),
+    seenTogether: (pairs) => seenTogether(home, pairs),
     async readUsage(device, reported) {
       if (!logsUse(device)) return null;
-      return await (await import('../../records/ledger/usage-record.ts')).recordUsage(home, device, reported);
+      const [, ...formerSerials] = names.serialsOf(await device.serialOfLog());
+      const { recordUsage } = await import('../../records/ledger/usage-record.ts');
+      return await recordUsage(home, device, { reported, formerSerials });
     },
   };
 }

@@ -2,12 +2,13 @@
 
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
-import { FirstReadings } from '../../records/ledger/first-reading.ts';
+import { FirstReadings } from '../../records/identity/first-reading.ts';
+import { Names } from '../../records/identity/names.ts';
+import { readRenames } from '../../records/identity/rename-records.ts';
 import { Ledger } from '../../records/ledger/ledger.ts';
 import { NO_PROJECT } from '../../records/ledger/project.ts';
 import { addRecord } from '../../records/ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../records/ledger/records.ts';
-import { readRenames } from '../../records/ledger/rename-records.ts';
 import { addRun } from '../../records/ledger/run-facts.ts';
 import { momentsOf, noteRun } from '../../records/ledger/run-moments.ts';
 import { sharedFolder } from '../../records/ledger/shared-folder.ts';
@@ -44,14 +45,16 @@ export async function knownRuns(
   given: GivenMigration = {},
 ): Promise<KnownRuns> {
   given.history?.release();
-  const ledger = new Ledger(await openProject(home, given), new Positions(home));
+  const names = new Names();
+  const ledger = new Ledger(await openProject(home, given, names), new Positions(home), names);
   ledger.others = await otherComputersOf(home);
   ledger.firstReadings = await FirstReadings.of(home);
   const damage: KeyferryError[] = [];
-  for (const rename of await readRenames(home, (error) => void damage.push(operatorError(error)))) {
-    ledger.renames.add(rename);
-    ledger.positions.note({ at: rename.at, position: EARLIER_RELEASE });
-  }
+  const noteDamage = (error: unknown): undefined => void damage.push(operatorError(error));
+  await ledger.rowStatements.read(home, noteDamage);
+  const renames = await readRenames(home, noteDamage);
+  ledger.keyObjects.expect(renames);
+  for (const { at } of renames) ledger.positions.note({ at, position: EARLIER_RELEASE });
   const records: RunRecord[] = [];
   const wavesOfRuns = new Map<string, string>();
   const errors = await forEachRun(home, async (record) => {
@@ -69,17 +72,17 @@ export async function knownRuns(
     unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
     if (error.code === 'journal-newer') ledger.unknownRecords.push(error.message);
   };
-  // `unknownFiles` reports a newer record. Without its renames, a key would lose its files.
+  // `unknownFiles` reports a newer record. Without these records, a key could lose its files or gain a statement.
   for (const error of damage.filter(({ code }) => code !== 'journal-newer')) {
     noteUnreadable(error);
     ledger.unknownRecords.push(error.message);
   }
-  ledger.followRenames();
+  ledger.keyObjects.advanceTo();
   for (const folder of [home, sharedFolder(home)])
     for (const error of await unknownFiles(folder)) noteUnreadable(error);
   for (const record of await storedRecords(home, ledger, noteUnreadable))
     await addRecord(ledger, record).catch(noteUnreadable);
-  ledger.finishRenames();
+  ledger.finish();
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
   return { ledger, records, unreadable, wavesOfRuns };
 }

@@ -19,6 +19,7 @@ import { readNamedFile, readRegularFile } from '../../primitives/storage/read-fi
 import { STATE_RECORDS, stateFolder, statePath } from '../../primitives/storage/state-records.ts';
 import { decodeText, readSource } from '../../primitives/storage/text.ts';
 import { fileError, writeWholeFile } from '../../primitives/storage/write-file.ts';
+import { Names } from '../../records/identity/names.ts';
 import type { Choices, CurrentMigration } from '../../records/ledger/current-migration.ts';
 import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import { asStatement, consentIn } from '../../records/ledger/run-facts.ts';
@@ -127,7 +128,11 @@ export interface FoundMigrations {
 }
 
 /** A file that cannot be read is no error here. It becomes a `problem`, for which the gate blocks keys. */
-export async function readMigrations(home: string, given: GivenMigration = {}): Promise<FoundMigrations> {
+export async function readMigrations(
+  home: string,
+  given: GivenMigration = {},
+  names = new Names(),
+): Promise<FoundMigrations> {
   const versions = new Map<string, string>();
   const watch = (path: string): string => {
     versions.set(path, versionOf(path));
@@ -158,7 +163,7 @@ export async function readMigrations(home: string, given: GivenMigration = {}): 
     const isOfCommand = given.migrationFile !== undefined && place === places[0];
     const typed = isOfCommand ? given.migrationInputs : {};
     const isReplaced = migrations.some(({ name }) => name === read.migration);
-    const current = await currentOf(read, { ...given, migrationInputs: typed }, watch);
+    const current = await currentOf(read, { ...given, migrationInputs: typed }, names, watch);
     migrations.push({
       ...current,
       file: shown(place.path),
@@ -184,6 +189,7 @@ function liesBesideOtherDevices(file: string, devices: string | undefined): bool
 export async function currentOf(
   migration: Migration,
   given: GivenMigration,
+  names: Names,
   watch = (path: string): string => path,
 ): Promise<CurrentMigration & { readonly choices: Choices }> {
   const { data, deks } = migration;
@@ -198,7 +204,7 @@ export async function currentOf(
     },
     manifest: data === undefined ? undefined : await rowsOf(watch(data)),
     deks: deks === undefined ? undefined : await rowsOf(watch(deks)),
-    choices: await choicesOf(migration, given, watch),
+    choices: await choicesOf(migration, given, names, watch),
   };
 }
 
@@ -253,18 +259,19 @@ function hasOwnCutOver({ playbooks, file }: Migration): boolean {
 async function choicesOf(
   migration: Migration,
   given: GivenMigration,
+  names: Names,
   watch: (path: string) => string,
 ): Promise<Choices> {
   const { approval, keys, requests, certificates, sheet, leave, escrow, to, trust = [] } = migration;
   const inputs = { ...inputsOf(migration), ...given.migrationInputs };
   const waitingDays = /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined;
   const hasWaitingTime = inputs.after_days !== undefined;
-  const list = keys === undefined ? undefined : await readRows(watch(keys), sheet).catch(operatorError);
+  const list = keys === undefined ? undefined : await readRows(watch(keys), sheet, names).catch(operatorError);
   const [rowOf, waves] = list === undefined || list instanceof KeyferryError ? [list, []] : [list.rowOf, list.waves];
   if (leave !== undefined) watch(leave);
   // Most commands never ask for this list.
   let leaveList: ReturnType<typeof readLeaveList> | KeyferryError | undefined;
-  const namedTrust = trustFinder(trust);
+  const namedTrust = trustFinder(trust, names);
   return {
     ...consentIn(inputs),
     keys,
@@ -310,7 +317,7 @@ async function choicesOf(
     },
     whyLeft(key) {
       if (leave === undefined) return null;
-      leaveList ??= orError(() => readLeaveList(leave));
+      leaveList ??= orError(() => readLeaveList(leave, names));
       if (leaveList instanceof KeyferryError) return `the list under "leave" cannot be read (${reasonIn(leaveList)})`;
       const decision = leaveList.find(key);
       return decision === undefined ? null : `it is left behind by ${decision.by}: ${decision.reason}`;
@@ -321,8 +328,9 @@ async function choicesOf(
 async function readRows(
   path: string,
   sheet: string | undefined,
+  names: Names,
 ): Promise<{ rowOf: ReturnType<typeof rowFinder>; waves: readonly string[] }> {
   const { readKeyList, wavesOf } = await import('../../plan/selection/read-key-list.ts');
   const list = await readKeyList(path, { sheet });
-  return { rowOf: rowFinder(list), waves: wavesOf(list.rows) };
+  return { rowOf: rowFinder(list, names), waves: wavesOf(list.rows) };
 }

@@ -64,7 +64,7 @@ export class AllRuns {
     }
 
     const renames = await renamesIn(home);
-    if (renames.all.length > 0)
+    if (renames.newestAt > 0)
       for (const [identity, key] of this.#mapped) this.#mapped.set(identity, withPresentName(key, renames));
 
     const devices = this.records.flatMap(({ plan }) => plan.devices);

@@ -4,17 +4,17 @@
  */
 
 import { type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
-import { Renames } from '../../primitives/keys/renames.ts';
+import { Names } from '../../records/identity/names.ts';
+import { readRenames } from '../../records/identity/rename-records.ts';
 import { isCleared } from '../../records/ledger/findings.ts';
 import { type RecordHead, readRecord, recordPaths } from '../../records/ledger/records.ts';
-import { readRenames } from '../../records/ledger/rename-records.ts';
 import { byRank, type Moment, outranks, rankOf } from '../../records/order/moment.ts';
 import type { PlanDevice } from '../../records/plans/model.ts';
 import type { Checks } from './checked-places.ts';
 import { MAPPING_COLUMNS, type MappedKey } from './mapping.ts';
 
-export async function renamesIn(home: string): Promise<Renames> {
-  const renames = new Renames();
+export async function renamesIn(home: string): Promise<Names> {
+  const renames = new Names();
   const rethrow = (error: unknown): never => {
     throw error;
   };
@@ -30,7 +30,7 @@ export async function checksIn(home: string): Promise<Checks> {
 
 const textOf = (label: string): string => labelText(label) ?? label;
 
-export function withPresentName(key: MappedKey, renames: Renames): MappedKey {
+export function withPresentName(key: MappedKey, renames: Names): MappedKey {
   const { device, locator } = key.arrival;
   const present = renames.presentName(locator, rankOf(key.arrived));
   if (locatorName(present) === locatorName(locator)) return key;
@@ -51,7 +51,7 @@ const EMPTY_ROW = Object.fromEntries(MAPPING_COLUMNS.map((name) => [name, ''])) 
 export async function* copiesUnderOtherLabels(
   home: string,
   devices: readonly PlanDevice[],
-  { since, renames }: { readonly since: readonly Moment[]; readonly renames: Renames },
+  { since, renames }: { readonly since: readonly Moment[]; readonly renames: Names },
 ): AsyncIterable<MappedKey> {
   const deviceOf = ({ serial }: Locator): PlanDevice | undefined => devices.find((each) => each.serial === serial);
   // See ledger/found-copies.ts for the copies in refusals.
@@ -76,7 +76,7 @@ export async function* copiesUnderOtherLabels(
 }
 
 /** Returns the row under each former name of its old key. A run has the row under the name that the key had then. */
-export const underFormerNames = (key: MappedKey, renames: Renames): readonly MappedKey[] =>
+export const underFormerNames = (key: MappedKey, renames: Names): readonly MappedKey[] =>
   renames
     .formerNames(key.old.locator)
     .map(({ id, label }) => ({ ...key, names: { ...key.names, old_id: id, label: textOf(label) } }));

@@ -44,7 +44,7 @@ export async function arrivalsByRun(home: string, known: KnownRuns): Promise<Rea
   const byRun = new Map<string | null, Set<string>>(records.map(({ run }) => [run, new Set()]));
   for (const { locator: source, arrivals } of ledger.keys()) {
     // A run knows a key by the name that it had then, and by the serial number that its device had.
-    const former = ledger.renames.formerNames(source);
+    const former = ledger.names.formerNames(source);
     for (const { by, state, locator } of arrivals)
       if (state !== 'deleted' && !hasMovedOn(ledger, locator))
         for (const name of [source, ...former]) byRun.get(by.run)?.add(arrivalName(name, locator.serial));

@@ -25,9 +25,9 @@ import { fromJson } from '../../playbook/source-tree.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import { hasRenames } from '../../records/identity/rename-records.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../../records/journal/device-claims.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { hasRenames } from '../../records/ledger/rename-records.ts';
 import { pinnedDocument } from '../../records/plans/digest.ts';
 import type { KeyList } from '../../records/plans/key-list.ts';
 import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
@@ -229,6 +229,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     isRollback: bind.isAlone === true,
     needsManifest: bind.plan !== undefined && bind.run !== undefined,
     fileStates: bind.fileStates,
+    names: ledger.names,
     serials: bind.serials,
   });
   // A rollback switches uses on again, which needs no escrow copy.

@@ -161,7 +161,9 @@ export async function takeRun<Result>(
         inputs: bound.inputs,
         moved,
         ledger: bound.ledger,
-        currentMigration: isUndoing ? undefined : await watchMigration(plan, options, isHelp || isWorker),
+        currentMigration: isUndoing
+          ? undefined
+          : await watchMigration({ plan, ledger: bound.ledger }, options, isHelp || isWorker),
         openFolders: bound.openFolders,
         escrows: bound.escrows,
         readers: bound.readers,

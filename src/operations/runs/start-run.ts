@@ -87,7 +87,7 @@ export async function start(
       secretInputs: bound.secretInputs,
       inputs: bound.inputs,
       ledger: bound.ledger,
-      currentMigration: await watchMigration(plan.head, options),
+      currentMigration: await watchMigration({ plan: plan.head, ledger: bound.ledger }, options),
       openFolders: bound.openFolders,
       escrows: bound.escrows,
       readers: bound.readers,

@@ -3,9 +3,9 @@
 import { type BoundDevice, isWholeList, type OtherObject } from '../../device/adapter.ts';
 import { ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { replaceListing } from '../../records/identity/listings.ts';
 import { viewOf } from '../../records/ledger/entry.ts';
-import { recordFirstReading } from '../../records/ledger/first-reading.ts';
-import { type RecordLine, workedField, writeRecord } from '../../records/ledger/records.ts';
+import { type RecordLine, workedField } from '../../records/ledger/records.ts';
 import { statementIn } from '../../records/ledger/run-facts.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import { withRetry } from '../../workflows/calls/retry.ts';
@@ -37,14 +37,13 @@ export async function takeInventory(
     for (const { owners: _owners, ...other } of lone) yield { other };
   }
   const { serial, adapter } = source.description;
-  for (const statement of [statementIn(plan.inputs), ofMigration])
-    if (statement !== undefined) await recordFirstReading(home, { serial, statement }, keys);
+  await ledger.bindStatements(home, { serial, keys }, [statementIn(plan.inputs), ofMigration]);
   const device = { name: source.settings.name, adapter, serial };
   const size = { isComplete: isWholeList(objects), total: keys.length + lone.length };
-  await writeRecord(
+  await replaceListing(
     home,
     { kind: 'inventory', ...ledger.positions.next(), device, others: [], salt: '', ...size },
-    lines(),
+    { keys, lines: lines() },
   );
 }
 

@@ -71,7 +71,7 @@ export function placesIn(ledger: Ledger): Places {
     if (!isGone && !entry.isLogin && ledger.isCounted(locator)) keys.push(placed(entry, ledger));
   }
   // A key stays destroyed when an application creates another key with its name.
-  for (const entry of ledger.displacedKeys())
+  for (const entry of ledger.keyObjects.displaced())
     if (entry.destroyed !== undefined && ledger.isCounted(entry.locator)) keys.push(placed(entry, ledger));
   const destroyed = new Map([...old.keys()].map((serial) => [serial, ledger.destroyedPairs(serial)]));
   const objects = [...ledger.objects.values()]

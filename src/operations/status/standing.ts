@@ -50,14 +50,14 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   const toRetire = settledKeys(ledger, places, migration);
   const settled = toRetire.filter((key) => !isUnseen(key, ledger));
   // The check has reported a key that may only have another name.
-  const { doubted } = ledger.renames;
+  const { doubted } = ledger.names;
   const unseen = toRetire.filter((key) => isUnseen(key, ledger) && !doubted.has(locatorName(key.locator)));
   const next =
     beforeDestruction(known, migration, toRetire) ??
     nextOfMigration({ known, migration, waves, settled, unseen }, options);
   const { choices } = migration;
   const lacksStatement = (key: KeyEntry): boolean =>
-    (choices.statementFor(namedKey(key)) ?? choices.statement) === undefined;
+    (ledger.rowStatementOf(key, choices) ?? choices.statement) === undefined;
   // Step 3 asks for the statement about other data, even if every key has a copy.
   const unstated = next.step === 3 ? settled.filter((key) => lacksStatement(key) && !isLeftAlone(key, migration)) : [];
   const working = canRetireKeys(migration.from) ? workingKeyTasks(settled, migration, next.step) : [];

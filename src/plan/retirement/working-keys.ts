@@ -8,7 +8,7 @@ import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
 import { NO_WARNING } from '../../primitives/keys/working-key.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { doubtsAbout, usesSinceStep2 } from '../../records/ledger/usage-record.ts';
+import { doubtsAbout, useAmong, usesSinceStep2 } from '../../records/ledger/usage-record.ts';
 import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 
 const NAMED = 3;
@@ -44,7 +44,7 @@ async function loggedUses(source: BoundDevice, keys: readonly KeyRecord[], ledge
   const sentences: string[] = [];
   for (const key of uses.length === 0 ? [] : keys) {
     const { handle } = await source.device.read(refOn(source, { ...key.locator, fingerprint: null }), { kcv: false });
-    const use = uses.find((each) => each.handle === handle);
+    const use = useAmong(uses, handle, ledger.names.allNames(key.locator));
     if (use !== undefined)
       sentences.push(`${shownName(key)} was in use after an earlier step 2: the audit log shows that ${use.text}.`);
   }

@@ -4,11 +4,11 @@ import type { Playbook } from '../../playbook/model.ts';
 import { halvesAmong } from '../../primitives/keys/halves.ts';
 import { formsOfKey, formsOfName, formsOfOldest, formsOfShownLabel } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
-import { underFormerNames } from '../../primitives/keys/renames.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { nearest } from '../../primitives/schema/nearest.ts';
-import type { TrustStatement } from '../../records/ledger/current-migration.ts';
+import type { Names } from '../../records/identity/names.ts';
+import type { RowStatement, TrustStatement } from '../../records/ledger/current-migration.ts';
 import {
   type KeyList,
   type KeyRow,
@@ -48,6 +48,7 @@ export function objectIn(name: string): NamedObject | null {
 
 interface Matching {
   readonly device: string;
+  readonly names?: Names | undefined;
   /** The keys that were destroyed, or that no migration takes, such as login keys. A row may name them. */
   readonly formerKeys?: readonly Locator[];
   /**
@@ -64,7 +65,7 @@ type PresentKey = Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'isCert
 export function listedKeys(
   list: KeyList,
   keys: readonly PresentKey[],
-  { device, formerKeys = [], objects }: Matching,
+  { device, names: history, formerKeys = [], objects }: Matching,
 ): ListedKeys {
   const present = keys.map(namedKey);
   if ('found' in list) {
@@ -73,7 +74,7 @@ export function listedKeys(
     const taken = list.skipsFixedHalves ? keys.filter((key) => !isLeftOut(key)).map(namedKey) : present;
     return { found: withHalves(list.found, taken), problems: [], hasOtherRows: false };
   }
-  const [index, former, others] = [indexOf(present), indexOf(formerKeys), indexOf(objects ?? [])];
+  const [index, former, others] = [indexOf(present, history), indexOf(formerKeys, history), indexOf(objects ?? [])];
   const certificates = new Set(present.filter((_key, at) => keys[at]?.isCertificate));
   let hasOtherRows = false;
   const found = new Map<string, Listing>();
@@ -155,10 +156,10 @@ const withPlace = (row: KeyRow, listing: Listing): Listing =>
 const namesLabel = ({ name, label = name }: KeyRow, hex: string): boolean =>
   label !== undefined && formsOfName(label)[0] === formsOfKey({ label: hex, id: '' })[0];
 
-function indexOf<Key extends NamedObject>(keys: readonly Key[]): ReadonlyMap<string, readonly Key[]> {
+function indexOf<Key extends NamedObject>(keys: readonly Key[], names?: Names): ReadonlyMap<string, readonly Key[]> {
   const index = new Map<string, Key[]>();
   for (const key of keys)
-    for (const name of [key, ...underFormerNames(key)]) {
+    for (const name of [key, ...(names?.underFormerNames(key) ?? [])]) {
       for (const form of [...formsOfKey(name), ...formsOfOldest(name)]) addTo(index, form, key);
       // Many keys can have one label or one id, and a row with both must not search through them.
       addTo(index, formsOfKey(name).join(), key);
@@ -184,8 +185,14 @@ export interface FoundRow {
   readonly hash: string | undefined;
   readonly listedUsage: string | undefined;
   readonly preparedCell: string | undefined;
-  readonly statement: string | undefined;
+  readonly statement: RowStatement | undefined;
   readonly trust: TrustStatement | undefined;
+}
+
+function statementIn(row: KeyRow): RowStatement | undefined {
+  const text = statementOf(row);
+  if (text === undefined) return undefined;
+  return { name: (row.label === undefined ? formsOfRow(row) : formsOfName(row.label))[0] ?? '', text };
 }
 
 function trustIn(row: KeyRow): TrustStatement | undefined {
@@ -196,7 +203,7 @@ function trustIn(row: KeyRow): TrustStatement | undefined {
 }
 
 /** Returns a function that finds the row of a key in any wave, without a device. */
-export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undefined {
+export function rowFinder(list: KeyList, names: Names): (key: NamedObject) => FoundRow | undefined {
   const rows = new Map<string, FoundRow>();
   /** The rows with a label and an id, by their label. Later versions have other ids. */
   const labelled = new Map<string, FoundRow>();
@@ -208,7 +215,7 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
       hash: listedHashIn(row),
       listedUsage: listedUsageIn(row),
       preparedCell: preparedCellIn(row),
-      statement: statementOf(row),
+      statement: statementIn(row),
       trust: trustIn(row),
     };
     for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
@@ -221,7 +228,7 @@ export function rowFinder(list: KeyList): (key: NamedObject) => FoundRow | undef
     const [row] = forms.flatMap((form) => rows.get(`${listedClass}/${form}`) ?? rows.get(`/${form}`) ?? []);
     return row ?? whole.map((form) => labelled.get(form))[0];
   };
-  return (key) => rowOf(key) ?? underFormerNames(key).flatMap((name) => rowOf(name) ?? [])[0];
+  return (key) => rowOf(key) ?? names.underFormerNames(key).flatMap((name) => rowOf(name) ?? [])[0];
 }
 
 /** The two halves of a pair are one key, unless the row asks for the public one. */

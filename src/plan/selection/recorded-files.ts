@@ -12,6 +12,7 @@ import {
   type FileReading,
   hasRecordedName,
   isNameOf,
+  NO_RENAMES,
   type ReencryptionRecord,
 } from '../../device/built-in/file-record.ts';
 import type { FileHistory, FileStates } from '../../device/built-in/file-states.ts';
@@ -146,6 +147,7 @@ function historyIn(context: PreviewContext, serial: string): FileHistory | undef
   return {
     isDataKey: !playbook.each.some(({ spec }) => spec.readsContent === true),
     keysNamed: (side, name) => keysOn(side === 'old' ? 'source' : 'target', name, context),
+    names: gate.ledger.names,
     ...gate.ledger.files.historyOf(serial),
   };
 }
@@ -156,8 +158,8 @@ function isOfOtherMigration({ original, result }: ReencryptionRecord, old: Recor
   return original.key.serial !== old.serial || (result.key.serial === old.serial && isNameOf(old.name, result));
 }
 
-const ownerIn = ({ fileStates, playbook }: PreviewContext): FileStates =>
-  fileStates ?? requireFiles(playbook.files).newOwner('each-time');
+const ownerIn = ({ fileStates, playbook, gate }: PreviewContext): FileStates =>
+  fileStates ?? requireFiles(playbook.files).newOwner('each-time', gate?.ledger.names ?? NO_RENAMES);
 
 const isConversion = ({ playbook }: PreviewContext): boolean =>
   playbook.each.some(({ spec }) => spec.establishes === 'result');

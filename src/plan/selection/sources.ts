@@ -6,6 +6,7 @@
 import { basename } from 'node:path';
 import type { BoundDevice, InventoryQuery, Outputs } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
+import { NO_RENAMES } from '../../device/built-in/file-record.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import { whileReadingAhead } from '../../device/in-parallel.ts';
 import type { PlannedKey } from '../../playbook/key-scope.ts';
@@ -213,7 +214,7 @@ export async function itemFiles(
   // Inputs of the type `string` reach this point as they were typed.
   const path = source.startsWith('~/') ? expandPath(source, '.') : source;
   if (!isManifest) return { source, files: await adapter.sourceFiles(path) };
-  return { source, files: await (fileStates ?? adapter.newOwner('each-time')).filesIn(path, onProgress) };
+  return { source, files: await (fileStates ?? adapter.newOwner('each-time', NO_RENAMES)).filesIn(path, onProgress) };
 }
 
 interface FileListing {

@@ -3,8 +3,8 @@
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { formsOfName } from '../../primitives/keys/key-name.ts';
 import { locatorIn } from '../../primitives/keys/key-record.ts';
-import { formsOfAllNames } from '../../primitives/keys/renames.ts';
 import { pemFrom, readRegularFile } from '../../primitives/storage/read-file.ts';
+import { Names } from '../../records/identity/names.ts';
 import { skipFor } from '../../records/plans/causes.ts';
 import type { KeyList } from '../../records/plans/key-list.ts';
 import type { Candidate } from '../decide-items.ts';
@@ -39,7 +39,7 @@ export function reasonsToSkip(
   const establishes = (fact: string): boolean => playbook.each.some(({ spec }) => spec.establishes === fact);
   const [isCertifying, isConverting] = [establishes('certificate'), establishes('result')];
   const names = list !== undefined && 'found' in list ? [...list.found.keys()] : null;
-  const forms = names && new Set(names.flatMap((name) => formsOfAllNames(locatorIn(name))));
+  const forms = names && new Set(names.flatMap((name) => (gate?.ledger.names ?? new Names()).formsOf(locatorIn(name))));
   return async ({ path, row }) => {
     if (isCertifying && row === undefined) return mayBeCertificate(path) ? undefined : skipFor('no-certificate');
     const key = row?.values.key;

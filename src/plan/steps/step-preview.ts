@@ -102,6 +102,7 @@ export function previewContext(options: PreviewOptions): PreviewContext {
       }),
     targets: withBuiltIns(playbook.files, {
       devices,
+      names: ledger.names,
       fileStates: options.fileStates,
       isWriting: writer < lastReader,
       certificateFolders: (serial) => ledger.choicesOf(serial).map(({ certificates }) => certificates),

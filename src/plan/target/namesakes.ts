@@ -84,7 +84,8 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
   if (namedSuccessor !== undefined && !hasName({ id, label }, namedSuccessor))
     return { kind: 'block', reason: cannotAdopt(namedSuccessor, holder) };
   if (recorded && recorded.locator.id === id && recorded.locator.label === label) return own;
-  const earlier = gate?.ledger.everNamed(old.locator).filter((entry) => isAnotherKey || entry.isOther(old)) ?? [];
+  const earlier =
+    gate?.ledger.keyObjects.everNamed(old.locator).filter((entry) => isAnotherKey || entry.isOther(old)) ?? [];
   const isOfEarlierKey = earlier.some(
     ({ successor }) => successor?.locator.id === id && successor.locator.label === label,
   );
@@ -146,9 +147,9 @@ function renamedOwnerOf(
 ): Locator | undefined {
   const isNamesake = (key: Locator | undefined): boolean =>
     key?.serial === holder.description.serial && key.class === old.class && key.id === id && key.label === label;
-  const renamed = ledger.renames.all.filter(({ from }) => locatorName(from) === locatorName(old.locator));
+  const renamed = ledger.names.renames.filter(({ from }) => locatorName(from) === locatorName(old.locator));
   return renamed
-    .map(({ to, at }) => ledger.renames.presentName(to, at))
+    .map(({ to, at }) => ledger.names.presentName(to, at))
     .find((locator) => isNamesake(ledger.find({ locator })?.successor?.locator));
 }
 

@@ -1,12 +1,13 @@
 /** A row of a manifest with the former name of a key still means that key. The steps need the name of today. */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import { orNull } from '../../primitives/errors/or-error.ts';
 import { formsOfKey, formsOfName, hasName } from '../../primitives/keys/key-name.ts';
 import { inWords, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
-import type { Renames } from '../../primitives/keys/renames.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
+import type { Names } from '../../records/identity/names.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 
 interface Context {
@@ -19,12 +20,12 @@ interface Context {
 
 export function withPresentKeyNames(
   files: readonly SourceFile[],
-  { ledger: { renames }, fileStates }: Context,
+  { ledger: { names }, fileStates }: Context,
   source: BoundDevice,
   target: BoundDevice,
 ): readonly SourceFile[] {
-  if (renames.all.length === 0) return files;
-  const [oldName, newName] = [finderOn(source, renames), finderOn(target, renames)];
+  if (names.renames.length === 0) return files;
+  const [oldName, newName] = [finderOn(source, names), finderOn(target, names)];
   return files.map((file) => {
     const { row, path } = file;
     if (row === undefined) return file;
@@ -47,10 +48,10 @@ const TAKEN_NAME_WARNING =
  */
 export function withoutAmbiguousKeys(
   files: readonly SourceFile[],
-  { ledger: { renames }, fileStates, migration, warnings }: Context,
+  { ledger: { names }, fileStates, migration, warnings }: Context,
   source: BoundDevice,
 ): readonly SourceFile[] {
-  const formerOwners = formerOwnersOn(source, renames);
+  const formerOwners = formerOwnersOn(source, names);
   if (formerOwners.size === 0) return files;
   return files.map((file) => {
     const { key: name, algorithm = '', sha256 } = file.row?.values ?? {};
@@ -70,12 +71,12 @@ export function withoutAmbiguousKeys(
 }
 
 /** Maps each form of a name that another key has taken to the key that has given it up. */
-function formerOwnersOn({ description: { serial } }: BoundDevice, renames: Renames): ReadonlyMap<string, Locator> {
+function formerOwnersOn({ description: { serial } }: BoundDevice, names: Names): ReadonlyMap<string, Locator> {
   const owners = new Map<string, Locator>();
-  for (const key of renames.keys) {
+  for (const key of names.keys) {
     if (key.serial !== serial || key.class === 'public') continue;
-    const own = new Set([key, ...renames.freeFormerNames(key)].flatMap(formsOfKey));
-    for (const form of renames.possibleNames(key).flatMap(formsOfKey)) if (!own.has(form)) owners.set(form, key);
+    const own = new Set([key, ...names.underFormerNames(key)].flatMap(formsOfKey));
+    for (const form of names.allNames(key).flatMap(formsOfKey)) if (!own.has(form)) owners.set(form, key);
   }
   return owners;
 }
@@ -83,18 +84,18 @@ function formerOwnersOn({ description: { serial } }: BoundDevice, renames: Renam
 /** `recorded` is the key in the record of the file. The row means that key even if another one has taken its name. */
 type Finder = (name: string | undefined, recorded: Locator | undefined) => string | undefined;
 
-function finderOn({ description: { serial } }: BoundDevice, renames: Renames): Finder {
+function finderOn({ description: { serial } }: BoundDevice, names: Names): Finder {
   const byForm = new Map<string, Locator[]>();
-  for (const key of new Map(renames.all.map(({ to }) => [locatorName(to), to])).values())
+  for (const key of new Map(names.renames.map(({ to }) => [locatorName(to), to])).values())
     if (key.serial === serial && key.class !== 'public')
-      for (const form of new Set(renames.freeFormerNames(key).flatMap(formsOfKey))) addTo(byForm, form, key);
+      for (const form of new Set(names.underFormerNames(key).flatMap(formsOfKey))) addTo(byForm, form, key);
   return (name, recorded) => {
     if (name === undefined) return undefined;
-    const wasNamed = recorded?.serial === serial && renames.formerNames(recorded).some((key) => hasName(key, name));
+    const wasNamed = recorded?.serial === serial && names.formerNames(recorded).some((key) => hasName(key, name));
     const [key, other] = wasNamed ? [recorded] : new Set(formsOfName(name).flatMap((form) => byForm.get(form) ?? []));
     if (key === undefined || other !== undefined || hasName(key, name)) return undefined;
     // People name a key by its id if its label is not enough.
-    const wasById = renames.formerNames(key).some(({ id }) => formsOfName(name).includes(`id ${id}`));
+    const wasById = names.formerNames(key).some(({ id }) => formsOfName(name).includes(`id ${id}`));
     return (wasById ? key.id : labelText(key.label)) || key.id;
   };
 }

@@ -105,8 +105,21 @@ export const STATE_RECORDS = {
   renames: {
     ...LEDGER,
     path: 'ledger/renames-*.jsonl',
-    holds: 'The keys that have proven to be recorded keys under a new name or serial number.',
+    holds:
+      'The keys that have proven to be recorded keys under a new name or serial number, or other keys under a recorded name.',
     ifLost: 'The next check recognises a key again, unless a run has worked on it under its new name.',
+  },
+  listing: {
+    ...LEDGER,
+    path: 'ledger/listing-*.jsonl',
+    holds: 'The names in an earlier inventory or check, if some of its keys have vanished since.',
+    ifLost: 'A key can be taken for a deleted one with the same material.',
+  },
+  'row-statements': {
+    ...LEDGER,
+    path: 'ledger/row-statements-*.jsonl',
+    holds: 'The key for which the statement in each row has first counted.',
+    ifLost: 'A statement applies to the key that has the name in its row at the next check.',
   },
   decisions: {
     ...LEDGER,

@@ -2,7 +2,7 @@
 
 import { compactLocator, onlyCopy } from '../../primitives/keys/compact-record.ts';
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
-import { type KeyRecord, type Locator, locatorName, renamed } from '../../primitives/keys/key-record.ts';
+import { type KeyRecord, type Locator, renamed } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { type Moment, momentOf } from '../order/moment.ts';
 import { listedHashIn } from '../plans/key-list.ts';
@@ -107,11 +107,10 @@ function confirmsEarlierArrival({ entry, ending, fact }: KeyItem, { target, isRe
   return true;
 }
 
-function noteAlias({ stored, record, fact }: KeyItem, { alias }: ArrivalRun, to: Destination): void {
+function noteAlias({ entry, stored, record, fact }: KeyItem, { alias }: ArrivalRun, to: Destination): void {
   const { source } = stored.item;
   if (alias !== undefined && to.arrived !== undefined) fact.by.aliases?.set(onlyCopy(to.arrived.id), alias);
-  if (to.isService && source.kind === 'key' && source.newName?.label !== undefined)
-    fact.by.aliasLabels?.set(locatorName(record.locator), source.newName.label);
+  if (to.isService && source.kind === 'key') fact.by.aliasLabels?.set(entry.id, source.newName?.label ?? record.label);
 }
 
 function arrivalOf(item: KeyItem, to: Destination): Arrival {

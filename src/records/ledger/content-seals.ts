@@ -11,8 +11,7 @@ import { materialOf, refOn, saltBytes } from '../../device/proof/material.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
 import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
-import { isGuessable, isOtherKcv, type KeyRecord, keyKind } from '../../primitives/keys/key-record.ts';
-import { firstNameOf } from '../../primitives/keys/renames.ts';
+import { isGuessable, isOtherKcv, type KeyRecord, keyKind, type Locator } from '../../primitives/keys/key-record.ts';
 
 export interface Seal {
   /** A fingerprint method, `identity` or `content`. Empty if the device has shown nothing. */
@@ -98,6 +97,8 @@ export function contentsOfObject(object: OtherObject, salt: string): readonly Co
 export interface SealedKey {
   readonly holder: BoundDevice;
   readonly record: KeyRecord;
+  /** The key under the name with which it was first recorded, so that a rename is no change. */
+  readonly firstName: Locator;
   /** The salt of the fingerprint in the record, in hex. */
   readonly recordSalt: string;
   /** The digests of the certificates that the key takes along. */
@@ -108,7 +109,7 @@ export interface SealedKey {
 
 export function contentOfKey(key: SealedKey, salt: string): Content {
   const { record, certificates, isSwitchedOff } = key;
-  const { class: keyClass, id, label, uniqueId = '' } = withoutBackupMark(firstNameOf(record.locator));
+  const { class: keyClass, id, label, uniqueId = '' } = withoutBackupMark(key.firstName);
   const name = [keyClass, id, label, keyKind(record), uniqueId, ...certificates.toSorted()].join('/');
   const tags = new Map<string, Promise<string | null>>();
   const tagOf = (value: string, kdf: Seal['kdf']): Promise<string> =>

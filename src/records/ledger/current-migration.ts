@@ -30,6 +30,13 @@ export interface TrustStatement {
   readonly text: string;
 }
 
+/** The cell of a row in the column `elsewhere`. */
+export interface RowStatement {
+  /** The label in the row, or its id if it has no label, in the form of keys/key-name.ts. */
+  readonly name: string;
+  readonly text: string;
+}
+
 export interface CurrentMigration {
   /** Null if the file cannot be read, and no record has its name. */
   readonly name: string | null;
@@ -104,7 +111,7 @@ export interface Choices extends Omit<Consent, 'trust'> {
   /** Returns the cell in the column `kms-key` of the row of this key. */
   preparedCellOf(key: NamedObject): string | undefined;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
-  statementFor(key: Locator): string | undefined;
+  statementFor(key: Locator): RowStatement | undefined;
   /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */
   trustIn(key: NamedObject): readonly TrustStatement[];
   /** Returns null unless the list under `leave` has this key, or cannot be read. */

@@ -62,17 +62,24 @@ interface BindingFile {
 const nameOfObject = ({ kind, id, label }: OtherObject): string => `${kind}/${id}/${label}`;
 
 export class Decisions {
+  readonly #home: string;
   readonly #path: string;
   readonly #leave: LeaveList | null;
   /** The salt of new seals, in hex. */
   readonly salt: string;
   /** The bindings from before this check. Those of this computer come first. */
-  readonly #files: readonly BindingFile[];
+  readonly #files: BindingFile[];
   /** Maps each of `otherSalts` to the objects of the device, by their names. */
   readonly #objects = new Map<string, ReadonlyMap<string, readonly OtherObject[]>>();
   readonly #added: Binding[] = [];
 
-  private constructor(path: string, leave: LeaveList | null, salt: string, files: readonly BindingFile[]) {
+  private constructor(
+    { home, path }: Record<'home' | 'path', string>,
+    leave: LeaveList | null,
+    salt: string,
+    files: BindingFile[],
+  ) {
+    this.#home = home;
     this.#path = path;
     this.#leave = leave;
     this.#files = files;
@@ -86,7 +93,14 @@ export class Decisions {
   static async open(home: string, old: BoundDevice, leave: LeaveList | null, salt: string): Promise<Decisions> {
     const path = ledgerPath(home, 'decisions', subjectOf(old));
     const files = await Promise.all((await versionsOf(home, path)).map(readBindings));
-    return new Decisions(path, leave, salt, files);
+    return new Decisions({ home, path }, leave, salt, files);
+  }
+
+  /** The bindings follow the keys of a device that was restored under another serial number. */
+  async addFormerDevices(serials: readonly string[]): Promise<void> {
+    for (const serial of serials)
+      for (const path of await versionsOf(this.#home, ledgerPath(this.#home, 'decisions', serial)))
+        this.#files.push(await readBindings(path));
   }
 
   /** Computers that have begun alone have different salts. Give `noteObjects` the list of the device for each. */

@@ -13,7 +13,6 @@ import {
   keyKind,
   type Locator,
   labelText,
-  locatorName,
   shownLabel,
   USAGE_ATTRIBUTES,
   type Usage,
@@ -21,6 +20,7 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
+import type { Names } from '../identity/names.ts';
 import { byRank, isAtLeast, type Moment, outranks, prevailing } from '../order/moment.ts';
 import type { KeyCause } from '../plans/causes.ts';
 import { arrivalsColumn, type Column, markColumn, outcomesColumn, plainColumn, unusedColumn } from './fact-columns.ts';
@@ -118,7 +118,8 @@ const NONE: readonly never[] = [];
 const COLUMNS = {
   mark: markColumn,
   compared: markColumn,
-  arrivals: arrivalsColumn,
+  checkedMark: markColumn,
+  recordedArrivals: arrivalsColumn,
   outcomes: outcomesColumn,
   packings: arrivalsColumn,
   packaged: plainColumn,
@@ -140,7 +141,12 @@ const COLUMNS = {
 export class FactTable {
   /** In the order of `COLUMNS`. */
   readonly columns: readonly Column<unknown>[] = Object.values(COLUMNS).map((newColumn) => newColumn());
+  readonly names: Names;
   rows = 0;
+
+  constructor(names: Names) {
+    this.names = names;
+  }
 }
 
 /** Each reading of a fact gives a new object, so do not compare facts with `===`. */
@@ -149,18 +155,25 @@ export class KeyEntry {
     for (const [at, field] of Object.keys(COLUMNS).entries())
       Object.defineProperty(KeyEntry.prototype, field, {
         get(this: KeyEntry): unknown {
-          return this.#table.columns[at]?.get(this.#row, this.locator);
+          return this.#table.columns[at]?.get(this.id, this.#firstName);
         },
         set(this: KeyEntry, value: unknown): void {
-          this.#table.columns[at]?.set(this.#row, this.locator, value);
+          this.#table.columns[at]?.set(this.id, this.#firstName, value);
         },
       });
   }
 
   readonly #table: FactTable;
-  readonly #row: number;
-  /** The name that the key has today. Only `rename` changes it. */
+  /** Identifies the object in this ledger, whatever its name. It is the row of its facts. */
+  readonly id: number;
+  /** The columns store the name of a copy only if it differs from this one. */
+  readonly #firstName: Locator;
+  /** The rank of the newest rename that `recordedArrivals` reflects. */
+  #arrivalsNamedAt = 0;
+  /** The name that the key has today. Only identity/objects.ts changes it. */
   locator: Locator;
+  /** The rank of the rename by which another key has taken that name. */
+  declare displacedAt: number | undefined;
   kind = '';
   kcv: string | null = null;
   exportable = false;
@@ -217,8 +230,10 @@ export class KeyEntry {
   declare mark: Mark | undefined;
   /** The fingerprint that the key and its copy had in common before a use was switched off. */
   declare compared: Mark | undefined;
-  /** One for each other device. */
-  declare arrivals: readonly Arrival[];
+  /** The fingerprint in the newest check. All checks of a device have one salt. */
+  declare checkedMark: Mark | undefined;
+  /** Read `arrivals` instead. */
+  declare recordedArrivals: readonly Arrival[];
   /** One for each set of devices. */
   declare outcomes: readonly Outcome[];
   /** The folders that have the wrapped key. Their locators have the serial numbers of the folders. */
@@ -257,14 +272,30 @@ export class KeyEntry {
 
   constructor(locator: Locator, table: FactTable) {
     this.#table = table;
-    this.#row = table.rows;
+    this.id = table.rows;
     table.rows += 1;
+    this.#firstName = locator;
     this.locator = locator;
   }
 
-  /** A number below `Ledger.size` that no other entry has. */
-  get row(): number {
-    return this.#row;
+  /** One for each other device, with the name that the copy or successor has today. */
+  get arrivals(): readonly Arrival[] {
+    const { names } = this.#table;
+    const recorded = this.recordedArrivals;
+    if (names.newestAt <= this.#arrivalsNamedAt) return recorded;
+    const all = recorded.map((arrival) => {
+      const locator =
+        arrival.state === 'deleted' ? arrival.locator : names.presentName(arrival.locator, this.#arrivalsNamedAt);
+      return locator === arrival.locator ? arrival : { ...arrival, locator: { ...locator, uniqueId: undefined } };
+    });
+    // An arrival that has come with a restored device takes the place of what was known there.
+    const moved = all.filter((arrival) => !recorded.includes(arrival)).map(({ locator }) => locator.serial);
+    return all.filter((arrival) => !recorded.includes(arrival) || !moved.includes(arrival.locator.serial));
+  }
+
+  set arrivals(arrivals: readonly Arrival[]) {
+    this.#arrivalsNamedAt = this.#table.names.newestAt;
+    this.recordedArrivals = arrivals;
   }
 
   /** True if a run has given the key a copy or a successor, or has begun its retirement. */
@@ -277,29 +308,6 @@ export class KeyEntry {
   /** True if more is known about the key than that it was seen. */
   get hasHistory(): boolean {
     return this.hasWork || this.decision !== undefined || this.arrival !== undefined;
-  }
-
-  rename({ serial, id, label }: Locator): void {
-    // The columns store the name of a copy only if it differs from that of its key.
-    const { arrivals, packings, locator: former } = this;
-    this.locator = { ...former, serial, id, label };
-    Object.assign(this, { arrivals, packings });
-    for (const { aliasLabels } of arrivals.map(({ by }) => by)) {
-      const alias = aliasLabels?.get(locatorName(former));
-      aliasLabels?.set(locatorName(this.locator), alias ?? labelText(former.label) ?? former.label);
-    }
-  }
-
-  /** Gives copies and successors the names that this map has for their `locatorName`. */
-  renameArrivals(newNames: ReadonlyMap<string, Locator>): void {
-    for (const arrival of this.arrivals) {
-      const to = arrival.state === 'deleted' ? undefined : newNames.get(locatorName(arrival.locator));
-      if (to === undefined) continue;
-      const others = this.arrivals.filter(
-        ({ locator }) => ![arrival.locator.serial, to.serial].includes(locator.serial),
-      );
-      this.arrivals = [...others, { ...arrival, locator: { ...to, fingerprint: arrival.locator.fingerprint } }];
-    }
   }
 
   get label(): string {

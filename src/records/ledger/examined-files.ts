@@ -52,7 +52,7 @@ export class ExaminedFiles {
   constructor(ledger: Ledger, home: string, serial: string) {
     const migrations = ledger.migrationsOf(serial);
     this.#ledger = ledger;
-    this.#owner = ledger.files.adapter?.newOwner('each-time');
+    this.#owner = ledger.files.adapter?.newOwner('each-time', ledger.names);
     this.#folder = dirname(resolve(migrations[0]?.file ?? home));
     this.#listed = new Set(ledger.files.all().keys());
     this.#unreadable = migrations.flatMap(({ file, problem }) => (problem === undefined ? [] : resolve(file)));

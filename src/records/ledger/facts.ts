@@ -31,10 +31,10 @@ export interface Witness {
   /** The hash that the operator has named for the HMAC keys of a run. */
   readonly hmacHash?: string | undefined;
   /**
-   * Only for a run of a migration: the new labels of its copies in AWS KMS, by the `locatorName` of their sources. Such
-   * a label becomes an alias, so the locator of the copy does not have it.
+   * Only for a run of a migration: the new labels of its copies in AWS KMS, by the ids of their sources. Such a label
+   * becomes an alias, so the locator of the copy does not have it.
    */
-  readonly aliasLabels?: Map<string, string> | undefined;
+  readonly aliasLabels?: Map<number, string> | undefined;
   /** Only for a run that sets aliases: maps the id of each new key to its alias. */
   readonly aliases?: Map<string, string> | undefined;
 }

@@ -15,12 +15,12 @@ import {
   formsOfShownLabel,
   type Versioned,
 } from '../../primitives/keys/key-name.ts';
-import { underFormerNames } from '../../primitives/keys/renames.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import { columnOf, csvTable, resembledTitle, spacedTitle, type TableRow } from '../../primitives/storage/table.ts';
 import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
+import type { Names } from '../identity/names.ts';
 import type { Decision } from './entry.ts';
 import { hasType, type Typed, typeIn, typesOf } from './leave-types.ts';
 
@@ -98,6 +98,8 @@ export class LeaveList {
   readonly #rivals = new Map<Row, Set<string>>();
   /** Sentences about the file that people may not expect from a look at it. */
   readonly notes: readonly string[];
+  /** Set this once the ledger is read, so that a row also finds an object by a former name. */
+  names: Names | undefined;
 
   constructor(rows: readonly Row[], notes: readonly string[] = []) {
     this.notes = notes;
@@ -163,7 +165,9 @@ export class LeaveList {
 
   #rowsUnderAnyName(object: NamedObject): readonly Match[] {
     const rows = this.#rowsNaming(object);
-    return rows.length > 0 ? rows : underFormerNames(object).flatMap((name) => this.#rowsNaming(name));
+    return rows.length > 0
+      ? rows
+      : (this.names?.underFormerNames(object) ?? []).flatMap((name) => this.#rowsNaming(name));
   }
 
   #doubtAboutSpaces(label: string): string | undefined {
@@ -187,7 +191,7 @@ export class LeaveList {
 }
 
 /** Throws `file-unreadable`, or `manifest-invalid` with the line and column of every mistake. */
-export function readLeaveList(file: string): LeaveList {
+export function readLeaveList(file: string, names?: Names): LeaveList {
   const problems = new Problems();
   const bytes = readNamedFile(file, 'The list of --leave', MAX_BYTES);
   const text = stripByteOrderMark(
@@ -196,9 +200,12 @@ export function readLeaveList(file: string): LeaveList {
   const notes: string[] = [];
   const rows = problems.count === 0 ? rowsIn(text, file, problems, notes) : [];
   if (problems.count === 0)
-    return new LeaveList(
-      rows,
-      notes.map((note) => `${basename(file)}: ${note}.`),
+    return Object.assign(
+      new LeaveList(
+        rows,
+        notes.map((note) => `${basename(file)}: ${note}.`),
+      ),
+      { names },
     );
   const diagnostics = problems.list();
   const hint = 'Correct the list, then check again. Nothing was recorded.';

@@ -11,28 +11,30 @@ import { isPublicObject } from '../../device/adapter.ts';
 import type { ManifestRows } from '../../device/built-in/file-states.ts';
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
-import { ByName } from '../../primitives/keys/by-name.ts';
 import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
 import { formsOfKey, hasName, type Versioned } from '../../primitives/keys/key-name.ts';
 import {
   canReadData,
   carriesMark,
+  type KeyRecord,
   type Locator,
   labelHex,
+  locatorIn,
   locatorName,
   pairOf,
 } from '../../primitives/keys/key-record.ts';
 import { metaTargetOf } from '../../primitives/keys/meta-object.ts';
-import { isAbout, publishRenames, type Rename, Renames } from '../../primitives/keys/renames.ts';
-import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { FirstReadings, recordFirstReading, type StatedKey } from '../identity/first-reading.ts';
+import { Names, type Rename } from '../identity/names.ts';
+import { KeyObjects } from '../identity/objects.ts';
+import { RowStatements } from '../identity/row-statements.ts';
 import { isAtLeast, type Moment, outranks, rankOf } from '../order/moment.ts';
 import { Positions } from '../order/positions.ts';
 import { namedKey } from '../plans/key-list.ts';
 import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
-import { FactTable, KeyEntry, type KeyView, type ObjectEntry } from './entry.ts';
+import type { KeyEntry, KeyView, ObjectEntry } from './entry.ts';
 import type { Dated, LoggedStatement, NamedDevice, Witness } from './facts.ts';
-import { FirstReadings } from './first-reading.ts';
 import { Folders } from './folders.ts';
 import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
 import { NO_PROJECT, type Project } from './project.ts';
@@ -78,9 +80,9 @@ export interface Transfer {
   readonly to: NamedDevice;
 }
 
-type StatedKey = Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>;
+type AskedKey = Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>;
 
-export type FoundRename = Omit<Rename, 'at'>;
+export type FoundRename = Omit<Rename, 'at' | 'displacedAt'> & Partial<Pick<Rename, 'displacedAt'>>;
 
 /** The records of the other computers that share a database with this one. other-computers.ts implements it. */
 export interface SharedRecords {
@@ -125,8 +127,9 @@ export class Ledger {
   hasServices = false;
   readonly project: Project;
   readonly positions: Positions;
-  /** Add the stored renames before the first run. */
-  readonly renames = new Renames();
+  readonly names: Names;
+  readonly keyObjects: KeyObjects;
+  readonly rowStatements: RowStatements;
   /** Set if the state directory shares a database with other computers. */
   others: SharedRecords | undefined;
   firstReadings = new FirstReadings();
@@ -136,25 +139,17 @@ export class Ledger {
   /** The names of the migrations whose runs have used each device, by its serial number. */
   readonly #deviceUsers = new Map<string, Set<string | null>>();
   readonly #openSerials = new Set<string>();
-  /** Maps a serial number to those under which the keys of that device were recorded before. */
-  readonly #restorations = new Map<string, ReadonlySet<string>>();
-  readonly #facts = new FactTable();
-  /** The first key with each name. */
-  readonly #keys = new ByName<KeyEntry>(({ locator }) => withoutBackupMark(locator));
-  /** Maps the first key with a name to the other keys that have it. */
-  readonly #namesakes = new Map<KeyEntry, KeyEntry[]>();
-  /** The entries whose names other keys have taken, by `locatorName`. Their keys may exist under new names. */
-  readonly #displaced = new Map<string, KeyEntry[]>();
-  /** The number of renames that the entries have followed. */
-  #followed = 0;
   #pairs: ReadonlyMap<string, KeyEntry> | undefined;
   #oldest: ReadonlyMap<string, KeyEntry> | undefined;
   #origins: ReadonlyMap<string, KeyEntry> | undefined;
   #predecessors: ReadonlyMap<string, KeyEntry> | undefined;
 
-  constructor(project = NO_PROJECT, positions = new Positions()) {
+  constructor(project = NO_PROJECT, positions = new Positions(), names = new Names()) {
     this.project = project;
     this.positions = positions;
+    this.names = names;
+    this.keyObjects = new KeyObjects(names);
+    this.rowStatements = new RowStatements(names);
   }
 
   noteRecord(moment: Moment): void {
@@ -167,12 +162,8 @@ export class Ledger {
   }
 
   /** Returns the facts about a key, or undefined if there are none, or if they are about another key with its name. */
-  find({
-    locator,
-    kcv = null,
-    versions,
-  }: Pick<KeyView, 'locator'> & Partial<Pick<KeyView, 'kcv' | 'versions'>>): KeyEntry | undefined {
-    return this.namesakesOf(locator).find((entry) => !entry.isOther({ kcv, versions }));
+  find(key: Pick<KeyView, 'locator'> & Partial<Pick<KeyView, 'kcv' | 'versions'>>): KeyEntry | undefined {
+    return this.keyObjects.find(key);
   }
 
   /**
@@ -180,97 +171,47 @@ export class Ledger {
    * withdraw a fact.
    */
   findOrNamesake(key: Pick<KeyView, 'locator' | 'kcv'>): KeyEntry | undefined {
-    return this.find(key) ?? this.namesakesOf(key.locator)[0];
+    return this.find(key) ?? this.keyObjects.withName(key.locator)[0];
   }
 
-  /** For facts about a key that the witness has not read. */
-  entryOf(locator: Locator): KeyEntry {
-    return this.namesakesOf(locator)[0] ?? this.#add(locator);
-  }
-
-  /**
-   * Returns the entry of a key that was seen at the time `at`. `taken` has the entries of the keys with the same name
-   * that this run or check has already seen. Returns undefined if a different key was seen under that name later.
-   */
-  seen(view: KeyView, at: Moment, taken: readonly KeyEntry[] = []): KeyEntry | undefined {
-    const free = this.namesakesOf(view.locator).filter((entry) => !taken.includes(entry));
-    const entry = free.find((each) => !each.isOther(view));
-    if (entry !== undefined) return entry;
-    const [other, ...more] = free;
-    if (other === undefined || more.length > 0 || taken.length > 0) return this.#add(view.locator);
-    if (outranks(other.seen, at)) return undefined;
-    this.#displace(other);
-    return this.#add(view.locator);
-  }
-
-  get size(): number {
-    return this.#facts.rows;
-  }
-
-  get isEmpty(): boolean {
-    return this.size === 0;
+  keys(): Iterable<KeyEntry> {
+    return this.keyObjects.named();
   }
 
   /** Like `keys`, and with the entries whose names other keys have taken. */
   *allKeys(): Iterable<KeyEntry> {
     yield* this.keys();
-    yield* this.displacedKeys();
+    yield* this.keyObjects.displaced();
   }
 
-  *displacedKeys(): Iterable<KeyEntry> {
-    for (const entries of this.#displaced.values()) yield* entries;
-  }
-
-  /** Records renames that devices have just proven, and lets the facts follow their keys. */
+  /** Records renames that devices have just proven. The records before `moment` have the former names. */
   async follow(found: readonly FoundRename[], moment?: Moment): Promise<void> {
     if (found.length === 0) return;
-    const nameOf = ({ serial, class: keyClass, type, id, label }: Locator): Locator => ({
-      serial,
-      class: keyClass,
-      type,
-      id,
-      label,
-      fingerprint: null,
-    });
-    // Nobody knows when the names have changed. All known facts are older, and the command that asks is newer.
     const at = rankOf(moment ?? this.positions.next());
-    const renames = found.map(({ from, to, kcv }) => ({ from: nameOf(from), to: nameOf(to), kcv, at }));
+    const bare = (key: Locator): Locator => locatorIn(locatorName(key));
+    const renames = found.map((each) => ({ displacedAt: null, ...each, from: bare(each.from), to: bare(each.to), at }));
     await this.project.recordRenames(renames);
-    for (const rename of renames) this.renames.add(rename);
-    this.followRenames();
-  }
-
-  /** Gives the entries the names that their keys had at this time. Runs know a key by the name that it had then. */
-  followRenames(until = Number.POSITIVE_INFINITY): void {
-    const due = this.renames.all.slice(this.#followed).filter(({ at }) => at <= until);
-    this.#followed += due.length;
-    for (const renames of groupBy(due, ({ at }) => at).values()) this.#renameAtOnce(renames);
-  }
-
-  publishRenames(): void {
-    publishRenames(this.renames, this.#deviceNames.keys());
+    this.keyObjects.rename(renames);
+    [this.#pairs, this.#oldest, this.#origins, this.#predecessors] = [undefined, undefined, undefined, undefined];
   }
 
   /** Call this once, after all facts are added. */
-  finishRenames(): void {
-    const { renames } = this;
-    const { doubted } = renames;
+  finish(): void {
+    const { names } = this;
+    const { doubted } = names;
     // The entries also have keys that are gone, so only the newest list of each device counts.
-    for (const { locator, destroyed, seen } of renames.serials.size === 0 ? [] : this.keys()) {
+    for (const { locator, destroyed, seen } of names.keys.length === 0 ? [] : this.keys()) {
       const listed = this.devices.get(locator.serial)?.listed ?? seen;
-      const isListed =
-        destroyed === undefined && isAtLeast(seen, listed) && listed && rankOf(listed) >= renames.newestAt;
-      if (isListed && !doubted.has(locatorName(locator))) renames.notePresent(locator);
+      const isListed = listed !== undefined && isAtLeast(seen, listed) && rankOf(listed) >= names.newestAt;
+      if (isListed && destroyed === undefined && !doubted.has(locatorName(locator))) names.notePresent(locator);
     }
     this.#forgetRestoredDevices();
-    this.publishRenames();
   }
 
   /** A device whose keys have all come back under another serial number is no old device of its own any more. */
   #forgetRestoredDevices(): void {
-    const former = new Set<string>();
-    for (const [serial, earlier] of this.#restorations)
-      if (this.devices.get(serial)?.isLeaving === true) for (const each of earlier) former.add(each);
+    const leaving = [...this.devices.values()].filter(({ isLeaving }) => isLeaving);
+    const former = new Set(leaving.flatMap(({ device }) => this.names.serialsOf(device.serial).slice(1)));
     for (const { locator } of former.size === 0 ? [] : this.keys())
       if (this.isCounted(locator)) former.delete(locator.serial);
     for (const serial of former) {
@@ -279,61 +220,10 @@ export class Ledger {
     }
   }
 
-  /** Two keys can have swapped their names, so all entries leave their places before the first one takes another. */
-  #renameAtOnce(renames: readonly Rename[]): void {
-    const moves = renames.flatMap((rename) => {
-      const entry = this.everNamed(rename.from).find((each) => isAbout(rename, each));
-      return entry === undefined ? [] : { entry, to: rename.to };
-    });
-    for (const { entry } of moves) this.#remove(entry);
-    for (const { entry, to } of moves) {
-      for (const other of this.namesakesOf(to)) this.#displace(other);
-      entry.rename(to);
-      this.#keys.set(entry);
-    }
-    for (const { from, to } of renames) {
-      const known = this.#restorations.get(to.serial) ?? new Set<string>();
-      if (from.serial !== to.serial && !known.has(from.serial))
-        this.#restorations.set(
-          to.serial,
-          new Set([...known, from.serial, ...(this.#restorations.get(from.serial) ?? [])]),
-        );
-    }
-    const newNames = new Map(renames.map(({ from, to }) => [locatorName(from), to]));
-    for (const entry of this.allKeys()) entry.renameArrivals(newNames);
-    [this.#pairs, this.#oldest, this.#origins, this.#predecessors] = [undefined, undefined, undefined, undefined];
-  }
-
-  #displace(entry: KeyEntry): void {
-    this.#remove(entry);
-    if (entry.hasWork) addTo(this.#displaced, locatorName(entry.locator), entry);
-  }
-
-  #remove(entry: KeyEntry): void {
-    const displaced = this.#displaced.get(locatorName(entry.locator));
-    if (displaced?.includes(entry)) displaced.splice(displaced.indexOf(entry), 1);
-    const all = this.namesakesOf(entry.locator);
-    const [first, ...others] = all.filter((each) => each !== entry);
-    for (const each of all) this.#namesakes.delete(each);
-    if (first === undefined) this.#keys.delete(withoutBackupMark(entry.locator));
-    else this.#keys.set(first);
-    if (first !== undefined && others.length > 0) this.#namesakes.set(first, others);
-  }
-
   /** Returns the entry of the key that this one may be under a new name. Only its demands hold. */
   doubtAbout(key: Locator): KeyEntry | undefined {
-    const recorded = this.renames.hintedName(key);
-    return recorded && this.everNamed(recorded)[0];
-  }
-
-  /** Like `namesakesOf`, and first the entries of the keys that have lost this name to another key. */
-  everNamed(name: Locator): readonly KeyEntry[] {
-    return [...(this.#displaced.get(locatorName(name)) ?? []), ...this.namesakesOf(name)];
-  }
-
-  /** Returns the name of a key, its former names, and those of a key that it may be. A demand follows each of them. */
-  namesOf(key: Locator): readonly Locator[] {
-    return [key, ...this.renames.possibleNames(key)];
+    const recorded = this.names.hintedName(key);
+    return recorded && this.keyObjects.everNamed(recorded)[0];
   }
 
   /** Returns the serial numbers that the name of this device has stood for, unless such a device is open too. */
@@ -344,11 +234,6 @@ export class Ledger {
 
   #serialsNamed(name: string): readonly string[] {
     return [...this.#deviceNames].flatMap(([serial, names]) => (names.has(name) ? serial : []));
-  }
-
-  *keys(): Iterable<KeyEntry> {
-    yield* this.#keys.values();
-    for (const namesakes of this.#namesakes.values()) yield* namesakes;
   }
 
   noteName({ name, serial }: Pick<NamedDevice, 'name' | 'serial'>): void {
@@ -426,8 +311,7 @@ export class Ledger {
   }
 
   #worksWith(migration: CurrentMigration, serial: string): boolean {
-    const restoredFrom = this.#restorations.get(serial) ?? [];
-    if ([serial, ...restoredFrom].some((each) => this.isUsedBy(each, migration))) return true;
+    if (this.names.serialsOf(serial).some((each) => this.isUsedBy(each, migration))) return true;
     if (migration.isOfCommand !== true && migration.isOfFolder !== true) return false;
     // The devices file of the command says which device has the name today.
     const named = this.#serialsNamed(migration.from ?? '');
@@ -440,7 +324,9 @@ export class Ledger {
     const { locator, versionOf } = key;
     // A row names a key with all its versions, and its file may need any of them.
     const own =
-      versionOf === undefined ? this.namesOf(locator) : [locator, { ...locator, id: '', label: labelHex(versionOf) }];
+      versionOf === undefined
+        ? this.names.allNames(locator)
+        : [locator, { ...locator, id: '', label: labelHex(versionOf) }];
     const files = new Map(own.flatMap((name) => this.files.of(name)).map((file) => [file.path, file]));
     for (const manifest of this.manifestsOf(locator.serial)) {
       // People also write the new name of a key into a manifest.
@@ -461,12 +347,12 @@ export class Ledger {
    * Returns the statement about all data that no list names, or null. The statement in a migration counts for its keys
    * as long as it stands there, although a run may have recorded it. `typed` is the input of the running command.
    */
-  statementOf(key: StatedKey, typed?: string): string | null {
+  statementOf(key: AskedKey, typed?: string): string | null {
     if (typed !== undefined && this.covers(typed, key)) return typed;
     const locator = namedKey(key);
     for (const choices of this.consentsOf(locator.serial)) {
       if (choices.whyUnlisted(locator) !== null) continue;
-      const ofRow = choices.statementFor(locator);
+      const ofRow = this.rowStatementOf(key, choices);
       if (ofRow !== undefined) return ofRow;
       if (choices.statement !== undefined && this.covers(choices.statement, key)) return choices.statement;
     }
@@ -475,24 +361,42 @@ export class Ledger {
     return this.covers(text, key) ? text : null;
   }
 
+  /** Returns the statement in the row of the key, unless it was made about another key with that name. */
+  rowStatementOf(key: AskedKey, choices: Choices): string | undefined {
+    const statement = choices.statementFor(namedKey(key));
+    return statement && this.rowStatements.covers(statement, statedKey(key)) ? statement.text : undefined;
+  }
+
   /** A general statement covers only the keys that existed when keyferry first read it. */
-  covers(statement: string, { locator, kcv, versionOf, versions }: StatedKey): boolean {
-    const named = versionOf === undefined ? locator : { ...locator, label: labelHex(versionOf) };
-    return this.firstReadings.covers(statement, {
-      names: [named, ...this.renames.formerNames(named)],
-      serials: [locator.serial, ...(this.#restorations.get(locator.serial) ?? [])],
-      kcv,
-      hasVersions: (versionOf ?? versions) !== undefined,
-    });
+  covers(statement: string, key: AskedKey): boolean {
+    return this.firstReadings.covers(statement, statedKey(key), this.names);
+  }
+
+  /** Binds the statements that are new to the keys that a device has now. `general` are those beside the rows. */
+  async bindStatements(
+    home: string,
+    { serial, keys }: { readonly serial: string; readonly keys: readonly KeyRecord[] },
+    general: readonly (string | undefined)[],
+  ): Promise<void> {
+    const rank = rankOf(this.positions.next());
+    for (const statement of general)
+      if (statement !== undefined) await recordFirstReading(home, { serial, statement, rank }, keys);
+    const stated = this.consentsOf(serial).flatMap((choices) =>
+      (choices.keys === undefined ? [] : keys).flatMap((key) => {
+        const statement = choices.statementFor(namedKey(key));
+        return statement === undefined ? [] : [[statement, statedKey(key)] as const];
+      }),
+    );
+    await this.rowStatements.bind(home, stated, rank);
   }
 
   noteLoggedStatement(serial: string, statement: LoggedStatement): void {
     addTo(this.#loggedStatements, serial, statement);
   }
 
-  /** Returns all statements of step 2 on a device with an audit log. A rollback does not undo a logged use. */
+  /** Returns all statements of step 2 on a device with an audit log. No rollback or restore undoes a logged use. */
   loggedStatementsOf(serial: string): readonly LoggedStatement[] {
-    return this.#loggedStatements.get(serial) ?? [];
+    return this.names.serialsOf(serial).flatMap((each) => this.#loggedStatements.get(each) ?? []);
   }
 
   trustIn(key: Locator & Versioned): readonly TrustStatement[] {
@@ -647,7 +551,7 @@ export class Ledger {
    * the private key if that differs. Ask only after all facts are added.
    */
   privateKeyOf(publicKey: Locator, name?: Pick<Locator, 'id' | 'label'>): KeyEntry | undefined {
-    const [paired] = this.namesakesOf({ ...publicKey, ...name, class: 'private' });
+    const [paired] = this.keyObjects.withName({ ...publicKey, ...name, class: 'private' });
     if (paired !== undefined || name !== undefined) return paired;
     // The plans of earlier releases give no name, and neither does a plan that no longer finds the private key.
     const nameOf = (key: Locator): string => `${key.serial}/${pairOf(key)}`;
@@ -713,46 +617,12 @@ export class Ledger {
       [...key.arrivals, ...key.packings, ...key.outcomes, key.packaged, key.receipt, key.trial].forEach(add);
     return runs;
   }
-
-  /** Returns the entries of all keys that have had this name at the same time. */
-  namesakesOf(locator: Locator): readonly KeyEntry[] {
-    const first = this.#keys.get(withoutBackupMark(locator));
-    return first === undefined ? [] : [first, ...(this.#namesakes.get(first) ?? [])];
-  }
-
-  #add(locator: Locator): KeyEntry {
-    const first = this.#keys.get(withoutBackupMark(locator));
-    const entry = new KeyEntry(locator, this.#facts);
-    if (first === undefined) this.#keys.set(entry);
-    else addTo(this.#namesakes, first, entry);
-    return entry;
-  }
 }
 
-/** Finds the entries of the keys that one witness has seen. It gets keys with the same name one after the other. */
-export class Sightings {
-  readonly #ledger: Ledger;
-  #name = '';
-  #taken: { readonly entry: KeyEntry; readonly material: string | undefined }[] = [];
-
-  constructor(ledger: Ledger) {
-    this.#ledger = ledger;
-  }
-
-  /** Returns undefined for a second copy of the same key, and for a key that another one has replaced since. */
-  entryOf(view: KeyView, at: Moment): KeyEntry | undefined {
-    const name = locatorName(view.locator);
-    if (name !== this.#name) [this.#name, this.#taken] = [name, []];
-    const material = view.locator.fingerprint?.value;
-    if (material !== undefined && this.#taken.some((key) => key.material === material)) return undefined;
-    const entry = this.#ledger.seen(
-      view,
-      at,
-      this.#taken.map((key) => key.entry),
-    );
-    if (entry !== undefined) this.#taken.push({ entry, material });
-    return entry;
-  }
+export function statedKey({ locator, kcv, versionOf, versions }: AskedKey): StatedKey {
+  if ((versionOf ?? versions) === undefined) return { locator, kcv, hasVersions: false };
+  const label = versionOf === undefined ? locator.label : labelHex(versionOf);
+  return { locator: { ...locator, id: '', label }, kcv: null, hasVersions: true };
 }
 
 export const manifestsIn = ({ manifest, deks }: CurrentMigration): readonly ManifestRows[] =>

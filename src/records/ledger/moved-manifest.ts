@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
 import type { FileRow } from '../../device/built-in/described-files.ts';
+import { NO_RENAMES } from '../../device/built-in/file-record.ts';
 import type { FilesAdapter } from '../../device/built-in/files-adapter.ts';
 import { orNull } from '../../primitives/errors/or-error.ts';
 import { FileNames, listedPath } from '../../primitives/storage/file-names.ts';
@@ -72,7 +73,7 @@ export class MovedManifest {
     const isSame =
       this.#isRecorded ||
       this.#rows.get(values.path) === iv ||
-      orNull(() => this.#files.readRecord(path))?.original.iv === iv;
+      orNull(() => this.#files.readRecord(path, NO_RENAMES))?.original.iv === iv;
     this.isProven ||= isSame;
     return isSame ? path : null;
   }

@@ -3,7 +3,8 @@
 import { logsUse } from '../../device/abilities.ts';
 import type { KeyDevice } from '../../device/adapter.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
-import type { Rename } from '../../primitives/keys/renames.ts';
+import type { NamedObject } from '../identity/listings.ts';
+import type { Rename } from '../identity/names.ts';
 import type { Moment } from '../order/moment.ts';
 import type { CurrentMigration } from './current-migration.ts';
 import type { NamedDevice } from './facts.ts';
@@ -19,6 +20,8 @@ export interface Project {
   readonly bindTrust: TrustRecord['bind'];
   recordWorking(sighting: Sighting): Promise<void>;
   recordRenames(renames: readonly Rename[]): Promise<void>;
+  /** See identity/listings.ts. */
+  seenTogether(pairs: readonly (readonly [NamedObject, NamedObject])[]): Promise<readonly boolean[]>;
   /** Reads the audit log of the device, and returns all that it has shown. Null: the device has no such log. */
   readUsage(device: KeyDevice, reported?: RecordedUse): Promise<UsageRecord | null>;
 }
@@ -30,6 +33,7 @@ export const NO_PROJECT: Project = {
   bindTrust: async () => false,
   recordWorking: () => Promise.resolve(),
   recordRenames: () => Promise.resolve(),
+  seenTogether: async (pairs) => pairs.map(() => true),
   async readUsage(device) {
     if (logsUse(device)) throw new Error('an audit log can be read only with a state directory');
     return null;

@@ -3,13 +3,14 @@
 import { isPublicObject, type OtherObject } from '../../device/adapter.ts';
 import { compactLocator } from '../../primitives/keys/compact-record.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
-import { rankOf } from '../order/moment.ts';
+import { Sightings } from '../identity/objects.ts';
+import { EARLIER_RELEASE, rankOf } from '../order/moment.ts';
 import type { KeyEntry, ObjectEntry } from './entry.ts';
 import type { Dated, Witness } from './facts.ts';
 import { isCleared } from './findings.ts';
-import { type Ledger, type ReadDevice, Sightings } from './ledger.ts';
+import { type Ledger, type ReadDevice, statedKey } from './ledger.ts';
 import { addRecordedProof } from './pair-proofs.ts';
-import { notesOf, type RecordHead, type RecordLine, type StoredRecord } from './records.ts';
+import { notesOf, type RecordHead, type StoredRecord } from './records.ts';
 import { addResult } from './result-facts.ts';
 
 /**
@@ -18,29 +19,30 @@ import { addResult } from './result-facts.ts';
 export const objectName = (serial: string, { kind, id, label, digest }: Omit<OtherObject, 'owners' | 'name'>): string =>
   [serial, kind, id, label, isPublicObject({ kind }) ? digest : ''].join('/');
 
-export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<void> {
-  const { head, lines } = withPresentNames(record, ledger);
+export async function addRecord(ledger: Ledger, { head, lines }: StoredRecord): Promise<void> {
   const { kind, at, position, device, others, salt, isComplete, total, simulated = [] } = head;
   const by: Witness = { run: null, salt, devices: [device, ...others], differs: [], isWeak: false };
   const fact = { by, at, position };
+  const { keyObjects, names } = ledger;
+  const today = (locator: Locator): Locator => names.presentName(locator, rankOf(fact));
   ledger.noteRecord(fact);
   for (const each of by.devices) ledger.noteName(each);
   if (kind === 'refusal') {
     for await (const line of lines()) {
       if (!('key' in line)) continue;
-      ledger.findOrNamesake(line.key)?.lose(others, fact);
-      const entry = ledger.find(line.key);
+      const entry = keyObjects.findAt(line.key, fact);
+      (entry ?? keyObjects.findAt({ locator: line.key.locator }, fact))?.lose(others, fact);
       if (entry === undefined) continue;
       if (line.key.uses.length > 0) entry.noteWorking(fact);
       addRecordedProof(entry, line, fact);
-      if (line.result?.copy !== undefined) addFoundCopy(entry, line.result.copy, fact);
+      if (line.result?.copy !== undefined) addFoundCopy(entry, today(line.result.copy), fact);
     }
     return;
   }
   if (kind === 'cut-over') {
     for await (const line of lines()) {
       if (!('key' in line)) continue;
-      const entry = ledger.find(line.key);
+      const entry = keyObjects.findAt(line.key, fact);
       if (entry === undefined) continue;
       entry.cutOver = line.successorFrom;
       entry.cutOverVersion = line.latestVersion ?? line.key.versions?.latest;
@@ -49,7 +51,7 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
   }
   const read = kind === 'check' ? noteChecked(ledger, head, by) : ledger.devices.get(device.serial);
   if (read === undefined) return;
-  const sightings = new Sightings(ledger);
+  const sightings = new Sightings(ledger.keyObjects);
   const objects = new Map<string, ObjectEntry>();
   let open = 0;
   const hints: { readonly key: Locator; readonly recorded: Locator }[] = [];
@@ -79,11 +81,18 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
     if (line.worked !== undefined) entry.noteWorking(line.worked);
     if (isComplete) entry.isCertified = line.isCertified;
     if (line.isTrustAnchor) entry.isTrustAnchor = true;
-    if (result !== undefined) addResult({ ledger, entry, view, result, fact });
-    const recorded = result?.mayBe && ledger.renames.presentName(result.mayBe, rankOf(fact));
-    if (recorded && locatorName(recorded) !== locatorName(view.locator)) hints.push({ key: view.locator, recorded });
+    if (result === undefined) continue;
+    const { fingerprint } = view.locator;
+    if (fingerprint !== null) entry.checkedMark = { ...fact, fingerprint };
+    const copy = result.copy && today(result.copy);
+    addResult({ ledger, entry, view, result: copy === result.copy ? result : { ...result, copy }, fact });
+    const { statement } = result;
+    const isOfRow = statement !== undefined && ledger.firstReadings.timeOf(statement) === Number.POSITIVE_INFINITY;
+    if (isOfRow && position === EARLIER_RELEASE) ledger.rowStatements.noteEarlierCheck(statement, statedKey(view), at);
+    const recorded = result.mayBe && today(result.mayBe);
+    if (recorded && locatorName(recorded) !== locatorName(entry.locator)) hints.push({ key: entry.locator, recorded });
   }
-  if (kind === 'check') ledger.renames.setHints(device.serial, hints);
+  if (kind === 'check') names.setHints(device.serial, hints);
   if (isComplete)
     for (const [name, { serial }] of ledger.objects) if (serial === device.serial) ledger.objects.delete(name);
   for (const [name, entry] of objects) ledger.objects.set(name, entry);
@@ -101,25 +110,6 @@ export async function addRecord(ledger: Ledger, record: StoredRecord): Promise<v
       grounds: head.grounds,
       hasLeaveOfMigration: head.hasLeaveOfMigration,
     });
-}
-
-/** The entries have the names of today, because records are added after all runs and renames. */
-function withPresentNames(record: StoredRecord, { renames }: Ledger): StoredRecord {
-  const { head } = record;
-  if (renames.newestAt <= rankOf(head)) return record;
-  async function* lines(): AsyncIterable<RecordLine> {
-    for await (const line of record.lines()) {
-      if (!('key' in line)) {
-        yield line;
-        continue;
-      }
-      const { key, result } = line;
-      const copy = result?.copy && renames.presentName(result.copy, rankOf(head));
-      const locator = renames.presentName(key.locator, rankOf(head), key.kcv);
-      yield { ...line, key: { ...key, locator }, ...(result && copy && { result: { ...result, copy } }) };
-    }
-  }
-  return { head, lines };
 }
 
 /**

@@ -30,9 +30,10 @@ import {
   pathExists,
   writeWholeFile,
 } from '../../primitives/storage/write-file.ts';
-import { EARLIER_RELEASE, type Moment, momentOf, positionIn } from '../order/moment.ts';
+import { type Moment, momentOf, positionIn } from '../order/moment.ts';
 import type { KeyCause } from '../plans/causes.ts';
 import { causeOfCheck } from '../upgrade/causes.ts';
+import { workedIn } from '../upgrade/records.ts';
 import type { Decision, KeyEntry, KeyView } from './entry.ts';
 import type { NamedDevice } from './facts.ts';
 import { FINDINGS, type Finding } from './findings.ts';
@@ -53,6 +54,8 @@ export interface RecordHead extends Moment {
   readonly isComplete: boolean;
   /** The number of lines after the head. */
   readonly total: number;
+  /** For an inventory or a check: see identity/listings.ts. */
+  readonly namesDigest?: string;
   /** For a check: the names of the devices that are simulated. */
   readonly simulated?: readonly string[];
   /** For a check: sentences about its limits, and about what stays behind. Releases before 0.2.1 have none. */
@@ -253,8 +256,7 @@ async function* linesOf(path: string, { total, hasCauses }: RecordHead): AsyncIt
     const line = value as RecordLine;
     if (line.result !== undefined && !Object.hasOwn(FINDINGS, line.result.finding)) throw newerRecord(path);
     if (line.result !== undefined && !hasCauses) Object.assign(line.result, { cause: causeOfCheck(line.result) });
-    // Releases up to 0.7.0 have stored only the date.
-    if ('workedAt' in line) Object.assign(line, { worked: { at: line.workedAt, position: EARLIER_RELEASE } });
+    if ('workedAt' in value) Object.assign(line, { worked: workedIn(value as object) });
     yield line;
   }
   if (count !== total) throw damaged(path, `it has ${count} of ${total} objects`);

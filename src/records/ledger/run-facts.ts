@@ -15,6 +15,7 @@ import { readHash } from '../../primitives/keys/hmac-hash.ts';
 import { isKeyRef, isObjectClass, type KeyRecord, type Locator } from '../../primitives/keys/key-record.ts';
 import { markText } from '../../primitives/keys/run-mark.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
+import { Sightings } from '../identity/objects.ts';
 import type { LeftWrappingKey } from '../journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import {
@@ -44,7 +45,7 @@ import {
   type Witness,
 } from './facts.ts';
 import { type Ending, endingOf, type KeyItem } from './item-ending.ts';
-import { type Ledger, Sightings } from './ledger.ts';
+import type { Ledger } from './ledger.ts';
 import type { FilePlace, SeenRow } from './listed-files.ts';
 import type { MovedManifest } from './moved-manifest.ts';
 import { addProofOfStep, endPairProof } from './pair-proofs.ts';
@@ -206,11 +207,11 @@ class RunFacts {
     if (migration !== undefined) for (const { serial } of plan.devices) ledger.noteUse(serial, migration);
     this.#ledger = ledger;
     this.#record = record;
-    this.#sightings = new Sightings(ledger);
+    this.#sightings = new Sightings(ledger.keyObjects);
     this.#statement = statementIn(plan.inputs);
     this.#by = witnessOf(run, plan);
     this.#planned = { by: this.#by, ...moments.planned };
-    ledger.followRenames(rankOf(this.#planned));
+    ledger.keyObjects.advanceTo(rankOf(this.#planned));
     this.#earlierPosition = ledger.positions.ofEarlierRun(moments.started.at);
     noteRun(ledger.positions, moments);
     for (const moment of moments.work) ledger.noteRecord(moment);
@@ -422,8 +423,8 @@ class RunFacts {
     fact: Dated,
     name = this.#devicesOf(this.#linesOf('service-material'))[0]?.name,
   ): void {
-    if (key === undefined) return;
-    const entry = this.#ledger.entryOf(key);
+    const entry = key && this.#ledger.keyObjects.sighted({ locator: key }, this.#planned);
+    if (entry === undefined) return;
     entry.service = { ...fact, name: name ?? 'the key service' };
     // The run has generated the key, so it has seen it.
     entry.seen = prevailing(entry.seen, fact);

@@ -9,6 +9,7 @@
 import { dirname } from 'node:path';
 import type { LoggedUse, LogMark, LogsUse } from '../../device/abilities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Locator } from '../../primitives/keys/key-record.ts';
 import { withLock } from '../../primitives/storage/lock.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import type { LoggedStatement } from './facts.ts';
@@ -43,8 +44,19 @@ export interface UsageRecord extends Positioned {
   readonly uses: readonly RecordedUse[];
 }
 
-/** Reads the log of the device, and returns the record once the reading is on disk. `reported` updates a use. */
-export async function recordUsage(home: string, device: LogsUse, reported?: RecordedUse): Promise<UsageRecord> {
+interface Reading {
+  /** A use that the gate has just reported. */
+  readonly reported?: RecordedUse | undefined;
+  /** The devices from which the keys were restored. What their logs have shown follows the keys. */
+  readonly formerSerials?: readonly string[];
+}
+
+/** Reads the log of the device, and returns the record once the reading is on disk. */
+export async function recordUsage(
+  home: string,
+  device: LogsUse,
+  { reported, formerSerials = [] }: Reading = {},
+): Promise<UsageRecord> {
   const serial = await device.serialOfLog();
   const path = ledgerPath(home, 'usage', serial);
   await createLedgerFolder(dirname(path), WHAT);
@@ -54,10 +66,11 @@ export async function recordUsage(home: string, device: LogsUse, reported?: Reco
     purpose: 'the record of an audit log',
   };
   return await withLock(lock, async () => {
-    const earlier = merged(await Promise.all((await versionsOf(home, path)).map(readUsage)));
+    const [own, former] = [await recordsOf(home, [serial]), await recordsOf(home, formerSerials)];
+    const earlier = merged(own) ?? continuedElsewhere(merged(former));
     const { last, uses, hasGap, limit } = await device.readUsageLog(earlier?.last ?? null);
     const position = Math.max(Date.now(), (earlier?.position ?? 0) + 1);
-    const known = (earlier?.uses ?? []).map((use) =>
+    const known = (merged([...own, ...former])?.uses ?? []).map((use) =>
       use.handle === reported?.handle && use.position === reported.position ? reported : use,
     );
     const all = [...known, ...uses.map((use) => ({ ...use, position }))];
@@ -74,6 +87,15 @@ export async function recordUsage(home: string, device: LogsUse, reported?: Reco
     return record;
   });
 }
+
+async function recordsOf(home: string, serials: readonly string[]): Promise<readonly UsageRecord[]> {
+  const paths = await Promise.all(serials.map((serial) => versionsOf(home, ledgerPath(home, 'usage', serial))));
+  return await Promise.all(paths.flat().map(readUsage));
+}
+
+/** The new device has a log of its own, and nobody has read the last entries of the former one. */
+const continuedElsewhere = (record: UsageRecord | undefined): UsageRecord | undefined =>
+  record && { ...record, last: null, gap: { position: record.position + 1 } };
 
 const byPosition = (one: Positioned, other: Positioned): number => one.position - other.position;
 
@@ -114,6 +136,19 @@ export function usesSinceStep2(
   const isBefore = ({ logPosition = 0, logStart = start }: LoggedStatement, use: RecordedUse): boolean =>
     logStart !== start || logPosition < use.position;
   return uses.filter((use) => steps.some((step) => isBefore(step, use)));
+}
+
+/** Returns the newest of these uses that concerns the key. `names` are its present name and its former ones. */
+export function useAmong(
+  uses: readonly RecordedUse[],
+  handle: string,
+  names: readonly Pick<Locator, 'id'>[],
+): RecordedUse | undefined {
+  const handles = names.map(({ id }) => handle.replace(names[0]?.id ?? '', id));
+  return uses
+    .filter((use) => handles.includes(use.handle))
+    .sort(byPosition)
+    .at(-1);
 }
 
 /** Says what the log cannot show for the time since the reading with the position `since`. */

@@ -5,6 +5,7 @@
 import { copiesVersions, type Fact } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { requireFiles } from '../../device/built-in/built-ins.ts';
+import { NO_RENAMES } from '../../device/built-in/file-record.ts';
 import { inOrder, keysAtOnce } from '../../device/in-parallel.ts';
 import { materialIn } from '../../device/proof/known-key.ts';
 import {
@@ -310,10 +311,14 @@ async function verifyItem(run: Verifying, stored: StoredItem): Promise<Result> {
   }
 }
 
-async function verifyFile({ playbook, devices, plan, moved }: Verifying, path: string): Promise<Result> {
+async function verifyFile({ playbook, devices, plan, moved, ledger }: Verifying, path: string): Promise<Result> {
   const { manifest } = moved?.valuesToday(plan.inputs) ?? plan.inputs;
   const list = typeof manifest === 'string' ? manifest : null;
-  const verification = await requireFiles(playbook.files).verifyResult(devices, moved?.today(path) ?? path, list);
+  const verification = await requireFiles(playbook.files).verifyResult(
+    { devices, names: ledger?.names ?? NO_RENAMES },
+    moved?.today(path) ?? path,
+    list,
+  );
   return { verification, error: null };
 }
 

@@ -304,7 +304,7 @@ async function findKeysAgain(
 function reasonToStay(run: JudgedRun, { source }: PlanItem, creations: readonly RecordedCall[]): string | null {
   const { laterCopies } = run;
   const names =
-    source.kind === 'key' && workOf(run.plan).isInPlace ? run.gate.ledger.namesOf(source.record.locator) : [];
+    source.kind === 'key' && workOf(run.plan).isInPlace ? run.gate.ledger.names.allNames(source.record.locator) : [];
   const [further] = names.flatMap((name) => laterCopies.get(locatorName(name)) ?? []);
   if (further !== undefined) return `run ${further} retired this key further; roll back that run first`;
   const [later] = keysIn(creations).flatMap(({ locator }) => laterCopies.get(locatorName(locator)) ?? []);

@@ -112,6 +112,7 @@ export class RunContext implements RunBasis {
       wasListedAs: (path, cells) => ledger.files.wasListedAs(path, cells),
       certificateFolders: (serial) => ledger.choicesOf(serial).map(({ certificates }) => certificates),
       devices: options.devices,
+      names: ledger.names,
       writtenFiles: new WrittenFiles(journal, planned),
       moved,
       progress: {

@@ -22,7 +22,7 @@ export async function presentNameOf(run: GatedRun, holder: BoundDevice, planned:
   SEARCHES.set(holder, search);
   search.catch(() => SEARCHES.delete(holder));
   const doubts = await search;
-  const known = run.gate.ledger.renames.presentName(planned, rankOf(plannedMoment(run.plan)));
+  const known = run.gate.ledger.names.presentName(planned, rankOf(plannedMoment(run.plan)));
   const present = doubts.get(locatorName(known)) ?? known;
   const isRenamed = present.serial === holder.description.serial && locatorName(present) !== locatorName(planned);
   return isRenamed ? { ...present, fingerprint: planned.fingerprint } : null;

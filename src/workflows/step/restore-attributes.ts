@@ -168,7 +168,7 @@ function whyRetired(run: GatedRun, { names }: ChangedKey, history: AttributeHist
   };
   const plannedAt = rankOf(plannedMoment(run.plan));
   const concerned = (isRenaming(history) ? names.slice(1) : names).map((name) =>
-    gate.ledger.renames.presentName(name, plannedAt),
+    gate.ledger.names.presentName(name, plannedAt),
   );
   const retiring = concerned.map((locator) => retirementOf(gate.ledger.find({ locator }))?.run ?? id);
   const other = retiring.find((each) => each !== id);

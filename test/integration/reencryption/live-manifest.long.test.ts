@@ -2,6 +2,7 @@
  * Applications write the new manifest while keyferry replaces it. The application here acts before each call of the
  * replacement in turn. Whatever it has written must be in the manifest afterwards, or be named with a way on.
  */
+
 import { createCipheriv } from 'node:crypto';
 import {
   appendFileSync,
@@ -20,6 +21,7 @@ import {
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ListedFileOwner } from '../../../src/adapters/files/listed/owner.ts';
+import { NO_RENAMES } from '../../../src/device/built-in/file-record.ts';
 import { lastJson } from '../../support/cli/built-cli.ts';
 import { betweenCalls, type FileSystem } from '../../support/files/between-calls.ts';
 import type { EncryptedFiles } from '../../support/files/encrypted-files.ts';
@@ -53,7 +55,7 @@ const ivOfResult = (file: string): string => JSON.parse(textOf(`${file}.reencryp
 const rowWith = (iv: string, file = 'file-a'): string => `${file},${KEY},aes-cbc,${iv},,\n`;
 const withIv = (text: string, iv = IV): string => text.replace(/^file-a,.*\n/m, rowWith(iv));
 const update = (path = NEW) => act('write-manifest', { manifest: at('files.csv'), path: at(path) });
-const lateWrites = () => new ListedFileOwner('once').lateWritesIn(at(NEW));
+const lateWrites = () => new ListedFileOwner('once', NO_RENAMES).lateWritesIn(at(NEW));
 
 const ownNames = (): readonly string[] => readdirSync(files.dir).filter((name) => /^file(-|s\.csv)/.test(name));
 const leftovers = (): readonly string[] => ownNames().filter((name) => name.startsWith(`${NEW}.`));

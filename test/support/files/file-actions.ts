@@ -4,6 +4,7 @@ import { files } from '../../../src/adapters/files/adapter.ts';
 import type { BoundDevice, Device, Outputs } from '../../../src/device/adapter.ts';
 import { withBuiltIns } from '../../../src/device/built-in/built-ins.ts';
 import type { FileServices } from '../../../src/device/built-in/connection.ts';
+import { NO_RENAMES } from '../../../src/device/built-in/file-record.ts';
 
 type Arguments = Readonly<Record<string, unknown>>;
 
@@ -11,6 +12,7 @@ type Arguments = Readonly<Record<string, unknown>>;
 export function filesDevice(services: Partial<FileServices> = {}): Device {
   const devices = withBuiltIns(files, {
     devices: new Map<string, BoundDevice>(),
+    names: NO_RENAMES,
     judgeRetirement: () => ({ isReady: false, reason: 'no run has retired it', end: 0 }),
     requireRunning: () => undefined,
     progress: { begin: () => undefined, add: () => undefined },

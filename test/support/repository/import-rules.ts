@@ -80,6 +80,7 @@ const ROOMS: Readonly<Record<string, string>> = {
   'src/operations/status/': 'status',
   'src/plan/runbook/': 'runbook',
   'src/records/ledger/': 'ledger',
+  'src/records/identity/': 'ledger',
   'src/records/order/': 'order',
   'src/records/approvals/': 'approvals',
   'src/records/journal/': 'journal',

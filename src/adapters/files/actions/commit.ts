@@ -68,7 +68,7 @@ export const commitFile = fileAction({
   expect: (_connection, { args }) => forecastResult(args.path),
   perform: (connection, { args: { path: file, sha256 = '' } }) =>
     alone(connection, file, async () => {
-      const record = readRecord(file);
+      const record = readRecord(file, connection.names);
       if (record === null) throw failed(`${file} has no result yet`, 'Run the playbook reencrypt-data first.');
       if (await isCommitted(file, record)) return resultOf(file, record);
       const why = await whyUnusable(await readListedFile(file, record), sha256, connection);
@@ -94,7 +94,7 @@ export const commitFile = fileAction({
     }),
   reconcile: (connection, { args: { path: file }, wasAnswered }) =>
     readAlone(connection, file, async () => {
-      const record = readRecord(file);
+      const record = readRecord(file, connection.names);
       const isInPlace = record !== null && (await isCommitted(file, record));
       // A rollback asks about a call that was answered, and needs the old file and the record too.
       const why = wasAnswered && (isInPlace || record === null) ? await whyNotRestorable(file) : null;

@@ -2,10 +2,12 @@
  * discard deletes a result. After an interrupted call, it deletes only the partial files and keeps an earlier result.
  * Runs call it to undo other actions; playbooks cannot.
  */
+
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
 import type { ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import { NO_RENAMES } from '../../../device/built-in/file-record.ts';
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../primitives/schema/shape.ts';
 import { syncToDisk } from '../../../primitives/storage/disk-sync.ts';
@@ -16,6 +18,7 @@ import {
   originalPath,
   partPath,
   readListedFile,
+  readRecord,
   recordInPlace,
   recordPath,
   removeParts,
@@ -32,7 +35,7 @@ async function recordThatStays(
   file: string,
   { isUnfinished, isThere }: Readonly<Record<'isUnfinished' | 'isThere', boolean>>,
 ): Promise<ReencryptionRecord | null> {
-  const reading = await readListedFile(file);
+  const reading = await readListedFile(file, readRecord(file, NO_RENAMES));
   const { current } = reading;
   const isOfEarlierCall = isUnfinished && (isThere || isRewritten(reading));
   return isOfEarlierCall ? current.record : (current.record?.earlier ?? null);

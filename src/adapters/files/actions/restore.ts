@@ -1,7 +1,9 @@
 /** restore takes a commit back, also one that was interrupted. Runs call it to undo `commit`; playbooks cannot. */
+
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { fileAction } from '../../../device/built-in/connection.ts';
+import { NO_RENAMES } from '../../../device/built-in/file-record.ts';
 import { ABSENT, applied, blocks, done } from '../../../device/kit/action.ts';
 import { object, path, required } from '../../../primitives/schema/shape.ts';
 import { syncToDisk } from '../../../primitives/storage/disk-sync.ts';
@@ -15,7 +17,7 @@ const fileOf = (original: string): string => original.slice(0, -originalPath('')
 
 /** Returns null if the old file can take the place of its result again. Otherwise returns the reason. */
 export async function whyNotRestorable(file: string): Promise<string | null> {
-  const [record, original] = [readRecord(file), originalPath(file)];
+  const [record, original] = [readRecord(file, NO_RENAMES), originalPath(file)];
   if (record === null) return `${recordPath(file)} no longer exists, so keyferry cannot recognise the old file`;
   if ((await statIfThere(original)) === null) return `${original} no longer exists, so it cannot be put back`;
   if (!(await isFile(original, record.original))) return `${original} is no longer the old file`;
@@ -37,7 +39,7 @@ export const restoreFile = fileAction({
   perform: (connection, { args: { path: original } }) => {
     const file = fileOf(original);
     return alone(connection, file, async () => {
-      const record = readRecord(file);
+      const record = readRecord(file, NO_RENAMES);
       if (record === null) throw failed(`the record of ${original} no longer exists, so ${file} was left as it is`);
       if ((await statIfThere(original)) === null)
         throw failed(`${original} no longer exists, so ${file} was left as it is`);

@@ -11,6 +11,7 @@ import {
   type Encryption,
   type FileReading,
   isNameOf,
+  NO_RENAMES,
   type ReencryptionRecord,
 } from '../../../device/built-in/file-record.ts';
 import { giveWay } from '../../../device/in-parallel.ts';
@@ -29,7 +30,7 @@ import { failsIfWrong, hasOtherMaterial, takesIvFromRow } from './writer.ts';
 
 type Cells = ManifestRow['values'];
 
-interface Run extends Pick<FileServices, 'devices' | 'wasListedAs'> {
+interface Run extends Pick<FileServices, 'devices' | 'names' | 'wasListedAs'> {
   /** True if an application has written these cells into the new manifest since keyferry first read it. */
   readonly isRecent?: ((cells: Cells) => boolean) | undefined;
 }
@@ -64,7 +65,7 @@ export interface ManifestFile {
 export async function currentRows(
   list: ManifestFile,
   earlier: ManifestFile | null,
-  { devices, wasListedAs, isRecent, proofs }: Run & { readonly proofs?: RowProofs },
+  { proofs, ...run }: Run & { readonly proofs?: RowProofs },
 ): Promise<CurrentRows> {
   const names = new FileNames();
   const pathOf = ({ values }: ManifestRow): string => listedPath(list.path, values.path ?? '', names);
@@ -76,7 +77,7 @@ export async function currentRows(
   const unproven: string[] = [];
   const corrected: CorrectedRow[] = [];
   const look = async (index: number, path: string, row: Cells): Promise<Cells | null> => {
-    const file = { path, row, earlier: earlierRows.get(path)?.values, times, devices, wasListedAs, isRecent };
+    const file = { path, row, earlier: earlierRows.get(path)?.values, times, ...run };
     const subject = hash('sha256', JSON.stringify([versionOf(path), row, file.earlier]), 'base64');
     const known = proofs?.get(path);
     const proof = known?.subject === subject ? known.proof : await proveRow(file, list.path === earlier?.path);
@@ -98,7 +99,7 @@ export async function currentRows(
     // can only fill its empty cells.
     const before = earlierRows.get(path);
     if (before?.others === undefined) continue;
-    const isTakenOver = cells !== null && !wasListedAs?.(path, before.values);
+    const isTakenOver = cells !== null && !run.wasListedAs?.(path, before.values);
     const kept = Object.entries(before.others).filter(([name, cell]) => isTakenOver || (cell && !row.others?.[name]));
     if (kept.length === 0) continue;
     rows[index] = { ...row, others: { ...row.others, ...Object.fromEntries(kept) } };
@@ -147,7 +148,7 @@ export async function lacksNeededRow(list: ManifestFile, earlier: ManifestFile):
 }
 
 async function needsItsRow(path: string): Promise<boolean> {
-  const file = await readListedFile(path);
+  const file = await readListedFile(path, readRecord(path, NO_RENAMES));
   const isDescribed = file.isOriginal || file.inPlace !== null;
   return !isDescribed && (file.latest !== null || file.hasOriginal);
 }
@@ -169,7 +170,7 @@ const isCopiedRow = ({ path, earlier, wasListedAs }: ListedFile): boolean =>
 async function proveRow(file: ListedFile, isOwnPlace: boolean): Promise<RowProof> {
   const { path } = file;
   try {
-    const seen = await readListedFile(path, readRecord(path), { isQuick: true });
+    const seen = await readListedFile(path, readRecord(path, file.names), { isQuick: true });
     let isUnproven = false;
     const cells = await cellsNow(file, seen, () => {
       isUnproven = true;

@@ -5,10 +5,16 @@
  *   a.original.1          the file from before the earlier migration
  *   a.reencrypted.json.1  the record that says how it is encrypted
  */
+
 import { readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { FileServices } from '../../../device/built-in/connection.ts';
-import { type FileReading, hasRecordedName, type ReencryptionRecord } from '../../../device/built-in/file-record.ts';
+import {
+  type FileReading,
+  hasRecordedName,
+  type NamesOfKeys,
+  type ReencryptionRecord,
+} from '../../../device/built-in/file-record.ts';
 import type { OpenDevices } from '../../../device/built-in/file-states.ts';
 import type { KeyRef, Locator } from '../../../primitives/keys/key-record.ts';
 import { syncToDisk } from '../../../primitives/storage/disk-sync.ts';
@@ -43,7 +49,7 @@ export async function finishedMigration(
 export async function versionUnder(
   path: string,
   oldKey: KeyRef,
-  run: Pick<FileServices, 'devices' | 'fileStates'>,
+  run: Pick<FileServices, 'devices' | 'names' | 'fileStates'>,
 ): Promise<string> {
   const reading = await readingFor(run, path);
   const finished = await finishedMigration(path, reading, oldKey, run.devices);
@@ -92,11 +98,12 @@ export async function bringBack(path: string, record: ReencryptionRecord): Promi
 export async function changedOriginal(
   { path, latest, hasOriginal }: FileReading,
   key: Locator,
+  names: NamesOfKeys,
 ): Promise<string | null> {
   for (let number = 0; ; number += 1) {
     const suffix = number === 0 ? '' : `.${number}`;
     const original = originalPath(path) + suffix;
-    const record = number === 0 ? latest : readRecord(path, recordPath(path) + suffix);
+    const record = number === 0 ? latest : readRecord(path, names, recordPath(path) + suffix);
     const isThere = number === 0 ? hasOriginal : await exists(original);
     if (record === null && !isThere) return null;
     const isOfKey = record?.original.key.serial === key.serial && !hasRecordedName(record.result, key);

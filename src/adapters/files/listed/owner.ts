@@ -1,11 +1,14 @@
 /** Owns the state of each listed file. It observes the file, asks the devices, and lets state.ts decide. */
 
+import type { FileServices } from '../../../device/built-in/connection.ts';
 import type { DescribedFile, FileForm, SourceFile } from '../../../device/built-in/described-files.ts';
 import {
   earlierRecords,
   type FileReading,
   isFormerKey,
   isProven,
+  type NamesOfKeys,
+  NO_RENAMES,
   type ReencryptionRecord,
   withPresentNames,
 } from '../../../device/built-in/file-record.ts';
@@ -48,6 +51,7 @@ interface KnownFile {
 
 export class ListedFileOwner implements FileStates {
   readonly #readsOnce: boolean;
+  readonly #names: NamesOfKeys;
   readonly #manifests = new Map<string, KnownManifest>();
   readonly #files = new Map<string, KnownFile>();
   /** The files whose proven IV is missing in the new manifest. */
@@ -56,7 +60,8 @@ export class ListedFileOwner implements FileStates {
   readonly #fileNames: FileNames | undefined;
   readonly #keptRows: KeptRows;
 
-  constructor(reads: 'once' | 'each-time') {
+  constructor(reads: 'once' | 'each-time', names: NamesOfKeys) {
+    this.#names = names;
     this.#readsOnce = reads === 'once';
     this.#marks = this.#readsOnce ? new WeakMap() : undefined;
     this.#fileNames = this.#readsOnce ? new FileNames() : undefined;
@@ -88,12 +93,12 @@ export class ListedFileOwner implements FileStates {
   recordOf(path: string): ReencryptionRecord | null {
     const { record } = this.#file(path);
     // A check reads the records before it looks for renamed keys.
-    return record && withPresentNames(record);
+    return record && withPresentNames(record, this.#names);
   }
 
   async observe(path: string): Promise<FileReading> {
     const known = this.#file(path);
-    known.reading ??= await readListedFile(path, known.record && withPresentNames(known.record));
+    known.reading ??= await readListedFile(path, known.record && withPresentNames(known.record, this.#names));
     return known.reading;
   }
 
@@ -160,7 +165,7 @@ export class ListedFileOwner implements FileStates {
   }
 
   #file(path: string): KnownFile {
-    const known = this.#files.get(path) ?? { record: readRecord(path) };
+    const known = this.#files.get(path) ?? { record: readRecord(path, NO_RENAMES) };
     if (this.#readsOnce && this.#files.size < MAX_FILES) this.#files.set(path, known);
     return known;
   }
@@ -178,5 +183,5 @@ export class ListedFileOwner implements FileStates {
 }
 
 /** The steps of a plan share its owner. A step of a run observes its file again. */
-export const statesFor = ({ fileStates }: { readonly fileStates?: FileStates | undefined }): FileStates =>
-  fileStates ?? new ListedFileOwner('each-time');
+export const statesFor = ({ fileStates, names }: Pick<FileServices, 'fileStates' | 'names'>): FileStates =>
+  fileStates ?? new ListedFileOwner('each-time', names);

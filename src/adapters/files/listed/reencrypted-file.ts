@@ -16,6 +16,8 @@ import { rm } from 'node:fs/promises';
 import type { FileServices } from '../../../device/built-in/connection.ts';
 import {
   type FileReading,
+  type NamesOfKeys,
+  NO_RENAMES,
   type ReencryptionRecord,
   type ReencryptionState,
   withPresentNames,
@@ -38,8 +40,11 @@ export const originalPath = (path: string): string => `${path}.original`;
 export const playbookFor = ({ isDataKey }: ReencryptionRecord): string =>
   isDataKey === true ? 'rewrap-data-keys' : 'reencrypt-data';
 
-/** Returns null if there is no record. Throws `file-unreadable` if the record is unreadable, damaged or too new. */
-export function readRecord(path: string, file = recordPath(path)): ReencryptionRecord | null {
+/**
+ * Returns the record with the names that its keys have today, or null if there is none. Throws `file-unreadable` if the
+ * record is unreadable, damaged or too new.
+ */
+export function readRecord(path: string, names: NamesOfKeys, file = recordPath(path)): ReencryptionRecord | null {
   try {
     const text = textIfThere(file);
     if (text === null) return null;
@@ -47,7 +52,7 @@ export function readRecord(path: string, file = recordPath(path)): ReencryptionR
     if (record.format > 2) throw failure(`${file} was written by a newer version of keyferry`);
     const isRecord = [1, 2].includes(record.format);
     if (isRecord && typeof record.original === 'object' && typeof record.result === 'object')
-      return withPresentNames(record);
+      return withPresentNames(record, names);
   } catch (cause) {
     if (cause instanceof KeyferryError) throw cause;
     const code = (cause as NodeJS.ErrnoException).code;
@@ -83,8 +88,8 @@ async function removeIfThere(path: string): Promise<void> {
 }
 
 /** Returns the record of the result that has taken the place of the file, or null if `path` is another file. */
-export const recordInPlace = (path: string, record = readRecord(path)): Promise<ReencryptionRecord | null> =>
-  recordOfResult(new FoundFile(path), record);
+export const recordInPlace = (path: string): Promise<ReencryptionRecord | null> =>
+  recordOfResult(new FoundFile(path), readRecord(path, NO_RENAMES));
 
 async function recordOfResult(file: FoundFile, record: ReencryptionRecord | null): Promise<ReencryptionRecord | null> {
   if (record === null || file.isUntouched(record.original)) return null;
@@ -102,7 +107,11 @@ export const oldFilePath = ({ path, inPlace, hasOriginal }: FileReading): string
 
 type Versions = Readonly<Record<'file' | 'result' | 'original', FoundFile>>;
 
-export async function readListedFile(path: string, latest = readRecord(path), how?: Comparison): Promise<FileReading> {
+export async function readListedFile(
+  path: string,
+  latest: ReencryptionRecord | null,
+  how?: Comparison,
+): Promise<FileReading> {
   const file = new FoundFile(path, how);
   const result = new FoundFile(resultPath(path), how);
   const original = new FoundFile(originalPath(path), how);
@@ -122,8 +131,10 @@ export async function readListedFile(path: string, latest = readRecord(path), ho
 }
 
 /** A plan gets the reading that its steps share, and a run reads the file again. */
-export const readingFor = ({ fileStates }: Pick<FileServices, 'fileStates'>, path: string): Promise<FileReading> =>
-  fileStates?.observe(path) ?? readListedFile(path);
+export const readingFor = (
+  { fileStates, names }: Pick<FileServices, 'fileStates' | 'names'>,
+  path: string,
+): Promise<FileReading> => fileStates?.observe(path) ?? readListedFile(path, readRecord(path, names));
 
 async function stateWith(
   { file, result, original }: Versions,

@@ -35,15 +35,15 @@ import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { readRegularFile, statIfThere } from '../../../primitives/storage/read-file.ts';
 import { type ContentDigest, contentDigest, oneByOne, openFileOf } from '../encrypted-content.ts';
 import { isFile } from './found-file.ts';
-import { originalPath, readListedFile, resultPath } from './reencrypted-file.ts';
+import { originalPath, resultPath } from './reencrypted-file.ts';
 
 interface ProofOptions {
   /** The SHA-256 of the content or the data key from the manifest, in hex, or an empty text. */
   readonly sha256?: string;
   /** True: compares the content of both files again, although the fingerprint of the new key would be enough. */
   readonly isThorough?: boolean;
-  /** The state of the file, if the caller has just read it. */
-  readonly current?: ReencryptionState;
+  /** The state of the file, which the caller has just read. */
+  readonly current: ReencryptionState;
   /** With these, each new key is asked for its fingerprint only once. */
   readonly marks?: KnownMarks | undefined;
 }
@@ -60,11 +60,7 @@ const strong = (method: string): ContentCheck => ({ method, strength: 'strong' }
  * now. That is the committed file, or else the result that is ready. Otherwise returns the reason, as the end of a
  * sentence. Rejects if a device does not answer.
  */
-export async function whyUnreadable(
-  path: string,
-  devices: OpenDevices,
-  options: ProofOptions = {},
-): Promise<string | null> {
+export async function whyUnreadable(path: string, devices: OpenDevices, options: ProofOptions): Promise<string | null> {
   const proof = await proveResult(path, devices, options).catch(itemMessage);
   return typeof proof === 'string' ? proof.replace(/\.$/, '') : null;
 }
@@ -73,9 +69,9 @@ export async function whyUnreadable(
 export async function proveResult(
   path: string,
   devices: OpenDevices,
-  { sha256 = '', isThorough = false, current, marks }: ProofOptions = {},
+  { sha256 = '', isThorough = false, current, marks }: ProofOptions,
 ): Promise<ContentCheck> {
-  const { state, record } = current ?? (await readListedFile(path)).current;
+  const { state, record } = current;
   if (record === null) throw failure('file-changed', 'it has not been re-encrypted');
   if (state === 'none') throw failure('file-changed', 'it has changed since it was re-encrypted');
   const result = encryptedFile(state === 'committed' ? path : resultPath(path), record.result, devices);

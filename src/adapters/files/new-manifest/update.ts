@@ -159,9 +159,9 @@ export class ManifestUpdate {
   #prove(list: ManifestFile, reading: ManifestReading): Promise<CurrentRows> {
     this.#firstRows ??= new Set(rowsIn(reading).map(({ values }) => cellsText(values)));
     const first = this.#firstRows;
-    const { devices, wasListedAs } = this.#connection;
+    const { devices, names, wasListedAs } = this.#connection;
     const isRecent = (cells: Cells): boolean => !first.has(cellsText(cells));
-    return currentRows(list, earlierIn(reading, list), { devices, wasListedAs, isRecent, proofs: this.#proofs });
+    return currentRows(list, earlierIn(reading, list), { devices, names, wasListedAs, isRecent, proofs: this.#proofs });
   }
 
   /** Returns what the file must hold, or null if the old manifest is right and the new one must go. */

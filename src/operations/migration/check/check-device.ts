@@ -27,19 +27,18 @@ import { compactLocator, onlyCopy } from '../../../primitives/keys/compact-recor
 import { FINGERPRINT_METHODS } from '../../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, locatorName, shownName } from '../../../primitives/keys/key-record.ts';
 import { metaTargetOf, UNUSED_META_OBJECT } from '../../../primitives/keys/meta-object.ts';
+import { renameNotes } from '../../../records/identity/rename-notes.ts';
 import { contentOfKey } from '../../../records/ledger/content-seals.ts';
 import type { Consent } from '../../../records/ledger/current-migration.ts';
 import { Decisions, type Subject } from '../../../records/ledger/decisions.ts';
 import { viewOf } from '../../../records/ledger/entry.ts';
 import { FINDINGS } from '../../../records/ledger/findings.ts';
-import { recordFirstReading } from '../../../records/ledger/first-reading.ts';
 import { keepFoundCopies } from '../../../records/ledger/found-copies.ts';
 import type { LeaveList } from '../../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../../records/ledger/ledger.ts';
 import { hasRemovedStatement } from '../../../records/ledger/out-of-service.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
 import { type CheckResult, type ListedObject, type RecordHead, workedField } from '../../../records/ledger/records.ts';
-import { renameNotes } from '../../../records/ledger/rename-notes.ts';
 import { listedRecord } from '../../../records/plans/digest.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { withRetry } from '../../../workflows/calls/retry.ts';
@@ -100,11 +99,12 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     others,
     withRetry(clock, () => check.readKeys()),
   );
-  await withRetry(clock, () => followRenamedKeys({ ledger, old, keys, hasPublicKeys: false, others }));
+  await withRetry(clock, () => followRenamedKeys({ ledger, old, keys, hasPublicKeys: false, others, salt }));
   // The results have the names that this check finds for the copies, so those names come before it.
   const [naming, { position }] = [ledger.positions.next(), ledger.positions.next()];
-  for (const { statement } of [options.consent ?? {}, ...ledger.choicesOf(serial)])
-    if (statement !== undefined) await recordFirstReading(options.home, { serial, statement }, keys);
+  const statements = [options.consent ?? {}, ...ledger.choicesOf(serial)].map(({ statement }) => statement);
+  await ledger.bindStatements(options.home, { serial, keys }, statements);
+  await decisions.addFormerDevices(ledger.names.serialsOf(serial).slice(1));
   const listOf = ({ device }: BoundDevice, listSalt = decisions.salt): Promise<readonly OtherObject[] | undefined> =>
     withRetry(clock, async () => await device.otherObjects?.(saltBytes(listSalt)));
   for (const other of decisions.otherSalts) decisions.noteObjects(other, (await listOf(old, other)) ?? []);
@@ -375,9 +375,17 @@ class Check {
     const isEarlierAboutOther =
       entry?.isOther(record) === true ||
       Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
-    const key = { holder, record, recordSalt: this.#salt, certificates, isSwitchedOff: entry?.isSwitchedOff === true };
+    const firstName = ledger.names.firstName(record.locator);
+    const key = {
+      holder,
+      record,
+      firstName,
+      recordSalt: this.#salt,
+      certificates,
+      isSwitchedOff: entry?.isSwitchedOff === true,
+    };
     const contents = (salt: string) => [contentOfKey(key, salt)];
-    const mayBe = ledger.renames.hintedName(record.locator);
+    const mayBe = ledger.names.hintedName(record.locator);
     const found = mayBe === undefined ? result : { ...result, copy: undefined, mayBe: { ...mayBe, fingerprint: null } };
     const decided = await this.#decided(this.#withBlock(found, record), {
       object: namedKey(record),
@@ -433,7 +441,14 @@ class Check {
     })();
     // Decisions about a certificate in the inventory are stored as decisions about a key.
     const record = object.kind === 'certificate' ? this.#certificates.get(fullName(object)) : undefined;
-    const asKey = record && { holder: old, record, recordSalt: this.#salt, certificates: [], isSwitchedOff: false };
+    const asKey = record && {
+      holder: old,
+      record,
+      firstName: ledger.names.firstName(record.locator),
+      recordSalt: this.#salt,
+      certificates: [],
+      isSwitchedOff: false,
+    };
     const earlier =
       ledger.objects.get(objectName(old.description.serial, object))?.decision ??
       (record && ledger.find(record)?.decision);

@@ -11,11 +11,11 @@ import { requireKnownHash } from '../../../primitives/keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../../../primitives/keys/key-record.ts';
 import { whyNoStatement } from '../../../primitives/keys/statement.ts';
 import { suggestion } from '../../../primitives/schema/nearest.ts';
+import { replaceListing } from '../../../records/identity/listings.ts';
 import { isCleared } from '../../../records/ledger/findings.ts';
 import { LeaveList, readLeaveList } from '../../../records/ledger/leave-list.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { recordRefutedProofs } from '../../../records/ledger/pair-proofs.ts';
-import { writeRecord } from '../../../records/ledger/records.ts';
 import { consentIn } from '../../../records/ledger/run-facts.ts';
 import { returnAdvice, runsBeforeReturn } from '../../../records/ledger/way-back.ts';
 import { workingAgainNote, worksAgain } from '../../../records/ledger/working-again.ts';
@@ -75,7 +75,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     throw new KeyferryError('usage', 'Without --journal, keyferry knows no other computer; nothing was done.');
   const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
   const list = options.leave ?? migration?.choices?.leave;
-  const leave = list === undefined ? null : readLeaveList(list);
+  const leave = list === undefined ? null : readLeaveList(list, ledger.names);
   const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
   const acceptedLosses = { device: names.old, names: [...allowed, ...lossesIn(options.input.allow_lost)] };
   const open = await deviceOpener(caller, { options, acceptedLosses, order: Object.keys(file.devices) });
@@ -85,7 +85,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     if (old === undefined) throw new Error(`device "${names.old}" was opened and is not there`);
     requireOtherDevices(old, others);
     ledger.others?.beginCheck(ledger, old.description.serial, options.withoutComputer);
-    const fileStates = ledger.files.adapter?.newOwner('once');
+    const fileStates = ledger.files.adapter?.newOwner('once', ledger.names);
     const request = { old: [old], ledger, known: file.devices, open, fileStates };
     const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
     opened = all;
@@ -117,7 +117,8 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const isOfMigration = list !== undefined && options.leave === undefined;
     const head = isOfMigration ? { ...checked.head, hasLeaveOfMigration: true as const } : checked.head;
     // This check would replace the record that it does not understand, or a check that has understood it.
-    if (ledger.unknownRecords.length === 0) await writeRecord(options.home, head, checked.objects);
+    const keys = checked.objects.flatMap((object) => ('key' in object ? object.key : []));
+    if (ledger.unknownRecords.length === 0) await replaceListing(options.home, head, { keys, lines: checked.objects });
     await recordRefutedProofs({ ...own.head, home: options.home }, ledger, own.objects);
     await ledger.others?.publish();
     const results = checked.objects.map(({ result }) => result);

@@ -55,7 +55,7 @@ async function ofCheckedKeys(
   const vacated = new Set(moved.map(({ recorded }) => locatorName(recorded.locator)));
   return moved
     .filter(({ copy }) => ledger.originOf(copy) === undefined || vacated.has(locatorName(copy)))
-    .map(({ recorded, copy }) => ({ from: recorded.locator, to: copy, kcv: null }));
+    .map(({ recorded, copy }) => ({ from: recorded.locator, to: copy, kcv: null, joins: true as const }));
 }
 
 /** The device is asked for material only if a name has vanished from its list. */
@@ -73,7 +73,7 @@ async function ofDestroyedKeys(old: BoundDevice, ledger: Ledger, holder: BoundDe
   }
   const renames = await inParallel(withoutReusedNames(vanished, ledger), keysAtOnce([holder]), async (arrival) => {
     const to = await newNameOf(arrival, index, ledger).catch(nullForKey);
-    return to === null ? [] : [{ from: arrival.locator, to, kcv: null }];
+    return to === null ? [] : [{ from: arrival.locator, to, kcv: null, joins: true as const }];
   });
   return renames.flat();
 }

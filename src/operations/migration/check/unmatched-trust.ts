@@ -24,7 +24,7 @@ export function unmatchedTrustNotes(
 
   // A statement stays in the file after its key is destroyed.
   const recorded = [...ledger.keys()].filter(({ locator }) => locator.serial === old.serial);
-  const statementsAbout = trustFinder(trust);
+  const statementsAbout = trustFinder(trust, ledger.names);
   for (const key of [...old.keys, ...recorded])
     for (const { name } of statementsAbout(namedKey(key))) unmatched.delete(name);
   if (unmatched.size === 0) return [];

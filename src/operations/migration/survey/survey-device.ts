@@ -69,6 +69,7 @@ export interface DeviceSurvey {
   readonly source: BoundDevice;
   readonly targets: readonly BoundDevice[];
   readonly keys: readonly SurveyedKey[];
+  readonly names: Ledger['names'];
   readonly certificates: SurveyRequest['certificates'];
   /** Full sentences about the signing keys that need a successor, and have none yet. */
   readonly signers?: readonly string[];
@@ -143,7 +144,7 @@ export async function surveyDevice(
       .map(({ record }) => record);
     const replacedSigners = await signersAmong(source, replaced);
     const signers = signerSentences(source, replacedSigners);
-    const found = { source, targets, keys: surveyed, certificates, signers, replacedSigners };
+    const found = { source, targets, keys: surveyed, names: ledger.names, certificates, signers, replacedSigners };
     if (options.withObjects !== true) return found;
     const all = await otherObjectsOf(source);
     const destroyed = ledger.destroyedPairs(source.description.serial);

@@ -29,10 +29,12 @@ export async function surveyWithRemarks(
 ): Promise<RemarkedSurvey> {
   const survey = await surveyDevice(caller, name, { ...options, withObjects: true });
   const keys = survey.keys.map(({ record }) => record).filter(countsAsKey);
-  const unlisted = await unlistedKeys(name, keys, options.migrationFile).catch((error: unknown) => {
-    if (!(error instanceof KeyferryError)) throw error;
-    return [`The survey cannot say which keys the migration leaves out. ${error.message}`];
-  });
+  const unlisted = await unlistedKeys(name, { keys, names: survey.names }, options.migrationFile).catch(
+    (error: unknown) => {
+      if (!(error instanceof KeyferryError)) throw error;
+      return [`The survey cannot say which keys the migration leaves out. ${error.message}`];
+    },
+  );
   return {
     ...survey,
     keys: survey.keys.toSorted(byName),
@@ -40,11 +42,15 @@ export async function surveyWithRemarks(
   };
 }
 
-async function unlistedKeys(device: string, keys: readonly KeyRecord[], file?: string): Promise<readonly string[]> {
+async function unlistedKeys(
+  device: string,
+  { keys, names: history }: { readonly keys: readonly KeyRecord[]; readonly names: RemarkedSurvey['names'] },
+  file?: string,
+): Promise<readonly string[]> {
   const migration = file === undefined ? undefined : readMigration(file);
   if (migration?.from !== device || migration.keys === undefined) return [];
-  const rowOf = rowFinder(await readKeyList(migration.keys, { sheet: migration.sheet }));
-  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
+  const rowOf = rowFinder(await readKeyList(migration.keys, { sheet: migration.sheet }), history);
+  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave, history);
   const names = keys.filter((key) => rowOf(namedKey(key)) === undefined && !leave?.find(namedKey(key))).map(shownName);
   if (names.length === 0) return [];
   return [

@@ -1,10 +1,12 @@
 /** Decides the state of a listed file from the files in its folder. No device takes part, so nothing gets a proof. */
+
 import { hash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ListedFileOwner } from '../../../../src/adapters/files/listed/owner.ts';
 import { failsIfWrong } from '../../../../src/adapters/files/listed/writer.ts';
+import { NO_RENAMES } from '../../../../src/device/built-in/file-record.ts';
 import type { FileHistory } from '../../../../src/device/built-in/file-states.ts';
 import type { OwnedContext } from '../../../../src/gate/file-context.ts';
 import { unconvertedFiles } from '../../../../src/gate/unconverted-files.ts';
@@ -36,11 +38,16 @@ function folderWith(files: Readonly<Record<string, string>>) {
   const folder = temporaryFolder();
   for (const [name, content] of Object.entries({ 'files.csv': rowWith(OLD_IV), ...files }))
     writeFileSync(join(folder, name), content);
-  return { path: join(folder, 'a'), manifest: join(folder, 'files.csv'), owner: new ListedFileOwner('each-time') };
+  return {
+    path: join(folder, 'a'),
+    manifest: join(folder, 'files.csv'),
+    owner: new ListedFileOwner('each-time', NO_RENAMES),
+  };
 }
 
 const historyWith = (isCutOver: boolean): FileHistory => ({
   isDataKey: false,
+  names: NO_RENAMES,
   cutOverFrom: () =>
     isCutOver ? { iv: NEW_IV, digest: hash('sha256', RESULT), originalDigest: hash('sha256', OLD) } : undefined,
   resultsInPlace: () => new Map(),

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { otherHalves } from '../../../../src/primitives/keys/halves.ts';
 import { type KeyRecord, type Locator, labelHex, labelText } from '../../../../src/primitives/keys/key-record.ts';
-import { type Rename, Renames } from '../../../../src/primitives/keys/renames.ts';
+import { Names, type Rename } from '../../../../src/records/identity/names.ts';
 import type { Choices, CurrentMigration } from '../../../../src/records/ledger/current-migration.ts';
 import { Ledger } from '../../../../src/records/ledger/ledger.ts';
 import { NO_PROJECT } from '../../../../src/records/ledger/project.ts';
@@ -24,9 +24,9 @@ const renamedAfter = (n: number, from: KeyRecord, to: KeyRecord): Rename => ({
 
 async function ledgerOf(renames: readonly Rename[], runs: readonly RecordedRun[]): Promise<Ledger> {
   const ledger = new Ledger();
-  for (const rename of renames) ledger.renames.add(rename);
+  ledger.keyObjects.expect(renames);
   for (const run of runs) await addRun(ledger, run);
-  ledger.followRenames();
+  ledger.keyObjects.advanceTo();
   return ledger;
 }
 
@@ -81,19 +81,19 @@ describe('the successor of a key', () => {
 test('a proof and a hint both keep the files of a key, and only a proof its successor', async () => {
   const runs = [replaced(1, orders), recordedRun(2, 'result', [listedFile('/a.enc', 'orders', 'migrated')])];
   const [proven, hinted] = [await ledgerOf([renamedAfter(2, orders, retired)], runs), await ledgerOf([], runs)];
-  hinted.renames.setHints('S1', [{ key: retired.locator, recorded: orders.locator }]);
+  hinted.names.setHints('S1', [{ key: retired.locator, recorded: orders.locator }]);
   for (const ledger of [proven, hinted]) expect(ledger.filesOf(retired).map(({ path }) => path)).toEqual(['/a.enc']);
   expect(hinted.find(retired)).toBeUndefined();
   expect(hinted.doubtAbout(retired.locator)).toBe(hinted.find(orders));
 });
 
 test('a former name means the renamed key until another key has that name', () => {
-  const renames = new Renames();
+  const renames = new Names();
   renames.add(renamedAfter(1, orders, retired));
   renames.notePresent(retired.locator);
-  expect(renames.freeFormerNames(retired.locator)).toEqual([orders.locator]);
+  expect(renames.underFormerNames(retired.locator)).toEqual([orders.locator]);
   renames.notePresent({ ...orders.locator, id: '02' });
-  expect(renames.freeFormerNames(retired.locator)).toEqual([]);
+  expect(renames.underFormerNames(retired.locator)).toEqual([]);
 });
 
 describe('the consent of a migration', () => {

@@ -6,11 +6,12 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { operatorError } from '../../primitives/errors/or-error.ts';
-import { isOtherKcv, type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { isOtherKcv, type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
-import { ledgerPath, recordPaths, valuesIn, writeLines } from './records.ts';
-import { sharedFolder, versionsOf } from './shared-folder.ts';
+import { ledgerPath, recordPaths, valuesIn, writeLines } from '../ledger/records.ts';
+import { sharedFolder, versionsOf } from '../ledger/shared-folder.ts';
+import type { Names } from './names.ts';
 
 const FORMAT = STATE_RECORDS.statement.version;
 
@@ -26,7 +27,11 @@ const pathOf = (home: string, { serial, statement }: Reading): string =>
   ledgerPath(home, 'statement', `${serial}/${statement}`);
 
 /** Does nothing if the statement has been read before. A statement with another text is a new one. */
-export async function recordFirstReading(home: string, reading: Reading, keys: readonly Key[]): Promise<void> {
+export async function recordFirstReading(
+  home: string,
+  reading: Reading & { readonly rank: number },
+  keys: readonly Key[],
+): Promise<void> {
   const path = pathOf(home, reading);
   if ((await versionsOf(home, path)).length > 0) return;
   function* lines(): Iterable<object> {
@@ -44,6 +49,8 @@ interface ReadKeys {
 interface StoredReading extends Reading {
   /** Milliseconds since the epoch. */
   readonly at: number;
+  /** See records/order. Absent in the files of releases up to 0.7.0. */
+  readonly rank?: number | undefined;
   readonly path: string;
   /** Most commands ask about no statement, so the keys are read on demand. */
   keys?: ReadKeys;
@@ -73,39 +80,40 @@ export class FirstReadings {
   }
 
   /** True unless a reading of the statement lacks the key. */
-  covers(statement: string, key: AskedKey): boolean {
+  covers(statement: string, key: StatedKey, names: Names): boolean {
+    const serials = names.serialsOf(key.locator.serial);
     const isDamaged = (serial: string): boolean => this.#damaged.includes(basename(pathOf('', { serial, statement })));
-    if (this.#damaged.length > 0 && key.serials.some(isDamaged)) return false;
+    if (this.#damaged.length > 0 && serials.some(isDamaged)) return false;
     const readings = this.#byStatement.get(statement) ?? [];
-    return readings.every((reading) => !key.serials.includes(reading.serial) || hasKey(reading, key));
+    return readings.every((reading) => !serials.includes(reading.serial) || hasKey(reading, key, names));
   }
 }
 
-interface AskedKey {
-  /** Its present and former names. */
-  readonly names: readonly Locator[];
-  /** The serial numbers that its device has had. */
-  readonly serials: readonly string[];
-  readonly kcv: string | null;
+/** A key as a statement knows it. A key with versions stands for all of them, and has only its label. */
+export interface StatedKey extends Key {
   readonly hasVersions: boolean;
 }
 
-function hasKey(reading: StoredReading, { names, kcv, hasVersions }: AskedKey): boolean {
+function hasKey(reading: StoredReading, key: StatedKey, names: Names): boolean {
   reading.keys ??= { kcvs: kcvsIn(reading.path) };
-  const { keys, serial } = reading;
-  if (!hasVersions) {
-    const recorded = names.flatMap((name) => keys.kcvs.get(locatorName({ ...name, serial })) ?? []);
-    return recorded.some((each) => !isOtherKcv(each, kcv));
+  const { keys, serial, rank } = reading;
+  if (key.hasVersions) {
+    // A rotation adds no key. Each version has its own id, so only the label stays the same.
+    keys.labels ??= new Set([...keys.kcvs.keys()].map((name) => name.slice(name.lastIndexOf('/') + 1)));
+    return keys.labels.has(key.locator.label);
   }
-  // A rotation adds no key. Each version has its own id, so only the label stays the same.
-  keys.labels ??= new Set([...keys.kcvs.keys()].map((name) => name.slice(name.lastIndexOf('/') + 1)));
-  return names.some(({ label }) => keys.labels?.has(label));
+  return [key.locator, ...names.formerNames(key.locator)].some((name) => {
+    const locator = { ...name, serial };
+    const isKey = (kcv: string | null): boolean =>
+      rank === undefined ? !isOtherKcv(kcv, key.kcv) : names.isSameObject({ locator, kcv, rank }, key);
+    return keys.kcvs.get(locatorName(locator))?.some(isKey);
+  });
 }
 
 async function headOf(path: string): Promise<StoredReading | undefined> {
   for await (const head of valuesIn(path)) {
-    const { serial, statement, at } = head as Partial<StoredReading>;
-    return serial && statement && at !== undefined ? { serial, statement, at, path } : undefined;
+    const { serial, statement, at, rank } = head as Partial<StoredReading>;
+    return serial && statement && at !== undefined ? { serial, statement, at, rank, path } : undefined;
   }
   return undefined;
 }

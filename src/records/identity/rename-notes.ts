@@ -3,19 +3,19 @@ import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { inWords, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
-import type { NamedDevice } from './facts.ts';
-import type { Ledger } from './ledger.ts';
-import { rollbacksOf, switchingRuns } from './way-back.ts';
+import type { NamedDevice } from '../ledger/facts.ts';
+import type { Ledger } from '../ledger/ledger.ts';
+import { rollbacksOf, switchingRuns } from '../ledger/way-back.ts';
 
 /** The halves of a pair count as one key, so the name of a public key is left out. */
 const nameInWords = (key: Locator): string => inWords(key).replace(/^\w+ key /, '');
 
 /** Returns sentences about the keys of these devices that have another name than keyferry has first recorded. */
 export function renameNotes(ledger: Ledger, devices: readonly Pick<NamedDevice, 'name' | 'serial'>[]): string[] {
-  const { renames } = ledger;
-  const present = new Map(renames.all.map(({ to }) => [locatorName(to), to]));
+  const { names } = ledger;
+  const present = new Map(names.renames.map(({ to }) => [locatorName(to), to]));
   const renamed = [...present.values()].flatMap((now) => {
-    const first = renames.formerNames(now).at(-1);
+    const first = names.formerNames(now).at(-1);
     const isCurrent = now.class !== 'public' && ledger.find({ locator: now })?.destroyed === undefined;
     return first !== undefined && isCurrent ? { first, now } : [];
   });

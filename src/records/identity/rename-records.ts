@@ -1,10 +1,12 @@
 /** Stores the renames that one command has proven. Older records keep the names that their keys had then. */
+
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
-import type { Rename } from '../../primitives/keys/renames.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
-import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from './records.ts';
-import { sharedFolder } from './shared-folder.ts';
+import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from '../ledger/records.ts';
+import { sharedFolder } from '../ledger/shared-folder.ts';
+import { withJoin } from '../upgrade/records.ts';
+import type { Rename } from './names.ts';
 
 const FORMAT = STATE_RECORDS.renames.version;
 
@@ -40,5 +42,5 @@ async function renamesIn(path: string): Promise<readonly Rename[]> {
   if (format > FORMAT) throw newerRecord(path);
   const renames = lines.filter((line): line is Rename => Boolean(line.from && line.to && line.at));
   if (renames.length !== total) throw damaged('it lacks lines');
-  return renames;
+  return renames.map(withJoin);
 }

@@ -1,0 +1,96 @@
+/**
+ * Knows which objects a device has shown together. Those are never one object, even if their material is equal. Only
+ * the newest inventory and the newest check are kept, so their names are saved before a listing without some of them
+ * takes their place.
+ */
+import { createHash } from 'node:crypto';
+import { operatorError } from '../../primitives/errors/or-error.ts';
+import { isOtherKcv, type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
+import { pathExists } from '../../primitives/storage/write-file.ts';
+import {
+  ledgerPath,
+  type RecordHead,
+  type RecordLine,
+  readRecord,
+  recordPaths,
+  valuesIn,
+  writeLines,
+  writeRecord,
+} from '../ledger/records.ts';
+import { sharedFolder } from '../ledger/shared-folder.ts';
+
+type Key = Pick<KeyRecord, 'locator' | 'kcv'>;
+
+/** `name` is a `locatorName`. */
+interface ListedName {
+  readonly name: string;
+  readonly kcv: string | null;
+}
+
+/** An object under each name that it has had. */
+export interface NamedObject {
+  readonly names: readonly Locator[];
+  readonly kcv: string | null;
+}
+
+/** Writes an inventory or a check. `keys` are the keys among its lines. */
+export async function replaceListing(
+  home: string,
+  head: RecordHead,
+  { keys, lines }: { readonly keys: Iterable<Key>; readonly lines: Iterable<RecordLine> },
+): Promise<void> {
+  const hash = createHash('sha256');
+  const names = new Set<string>();
+  for (const { locator } of keys) names.add(locatorName(locator));
+  for (const name of names) hash.update(`${name}\n`);
+  const namesDigest = hash.digest('hex').slice(0, 16);
+  const path = ledgerPath(home, head.kind, head.device.serial);
+  // The commands that read the ledger report a damaged record.
+  const earlier = (await pathExists(path)) ? await readRecord(path).catch(operatorError) : undefined;
+  if (earlier !== undefined && !(earlier instanceof Error) && earlier.head.namesDigest !== namesDigest)
+    await keepNames(home, path, names);
+  names.clear();
+  await writeRecord(home, { ...head, namesDigest }, lines);
+}
+
+async function keepNames(home: string, path: string, present: ReadonlySet<string>): Promise<void> {
+  const listed: ListedName[] = [];
+  try {
+    for await (const each of namesIn(path)) listed.push(each);
+  } catch (error) {
+    operatorError(error);
+  }
+  if (listed.every(({ name }) => present.has(name))) return;
+  const head = { format: STATE_RECORDS.listing.version, total: listed.length };
+  const kept = ledgerPath(home, 'listing', listed.map(({ name, kcv }) => `${name} ${kcv}`).join());
+  await writeLines(kept, 'The names of the keys', head, listed);
+}
+
+async function* namesIn(path: string): AsyncIterable<ListedName> {
+  for await (const value of valuesIn(path)) {
+    const { key, name, kcv = null } = value as Partial<ListedName> & { readonly key?: Key };
+    if (key?.locator !== undefined) yield { name: locatorName(key.locator), kcv: key.kcv ?? null };
+    else if (name !== undefined) yield { name, kcv };
+  }
+}
+
+/** Says for each pair whether a listing of any computer has shown both of its objects. */
+export async function seenTogether(
+  home: string,
+  pairs: readonly (readonly [NamedObject, NamedObject])[],
+): Promise<readonly boolean[]> {
+  const wanted = new Set(pairs.flat().flatMap(({ names }) => names.map(locatorName)));
+  const answers = pairs.map(() => false);
+  for (const folder of [home, sharedFolder(home)])
+    for (const path of await recordPaths(folder, ['listing', 'inventory', 'check'])) {
+      const kcvs = new Map<string, (string | null)[]>();
+      for await (const { name, kcv } of namesIn(path)) if (wanted.has(name)) addTo(kcvs, name, kcv);
+      const shown = ({ names, kcv }: NamedObject): readonly string[] =>
+        names.map(locatorName).filter((name) => kcvs.get(name)?.some((each) => !isOtherKcv(each, kcv)));
+      for (const [at, [one, other]] of pairs.entries())
+        answers[at] ||= shown(one).some((name) => shown(other).some((each) => each !== name));
+    }
+  return answers;
+}
