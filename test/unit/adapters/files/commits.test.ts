@@ -2,12 +2,15 @@
  * Tests commits of files and their undo, interrupted between any two changes of the folder. A re-encryption has written
  * the results before, and the new key can be lost.
  */
+
 import { createHash } from 'node:crypto';
 import { linkSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fileStampOf } from '../../../../src/adapters/files/listed/found-file.ts';
+import { readListedFile, readRecord } from '../../../../src/adapters/files/listed/reencrypted-file.ts';
 import { markOfKey, whyUnreadable } from '../../../../src/adapters/files/listed/result-proof.ts';
+import { NO_RENAMES } from '../../../../src/device/built-in/file-record.ts';
 import type { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 import { fakeDevice, fakeRecord } from '../../../support/engine/fake-device.ts';
 import { filesDevice } from '../../../support/files/file-actions.ts';
@@ -140,17 +143,18 @@ it('unfinished files of a killed re-encryption are recognized, and can be delete
 
 it('a result is not put in place if another key has the name of its key', async () => {
   const { path, device, call, contents, devices, loseKey } = await aResult();
-  expect(await whyUnreadable(path, devices)).toBeNull();
+  const { current } = await readListedFile(path, readRecord(path, NO_RENAMES));
+  expect(await whyUnreadable(path, devices, { current })).toBeNull();
   loseKey();
   const why = 'the key "new" on target has the name of the key that encrypted it, but is another key';
-  expect(await whyUnreadable(path, devices)).toBe(why);
+  expect(await whyUnreadable(path, devices, { current })).toBe(why);
   await expect(device.perform(call('commit'))).rejects.toMatchObject({
     code: 'file-changed',
     message: `the result for ${path} was not put in place: ${why}`,
     outcome: 'not-applied',
   });
   expect(contents()).toEqual(READY);
-  expect(await whyUnreadable(path, new Map())).toContain('no open device');
+  expect(await whyUnreadable(path, new Map(), { current })).toContain('no open device');
 });
 
 /** The result is in place, its key is lost, and another result under the key that is there now is ready. */
