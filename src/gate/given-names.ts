@@ -44,7 +44,7 @@ export function givenNames({ ledger }: GateContext, old: OldKey, { on, locator }
     const label = listed ?? hexOf(applicationName(record, undefined)) ?? record.locator.label;
     return part === 'label' ? [label] : [];
   }
-  const first = (ledger.renames.formerNames(arrival.locator).at(-1) ?? arrival.locator)[part];
+  const first = (ledger.names.formerNames(arrival.locator).at(-1) ?? arrival.locator)[part];
   if (part === 'id' && !isChosenId(old.bound, on.bound, first === record.locator.id)) return [];
   return listed === undefined ? [first] : [listed, first];
 }

@@ -184,7 +184,7 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
       await formerPublicObjectsOn(from, options.salt, ledger),
     ];
     const [chosen = locator.label] = givenNames(this.#context, this.#old, this.#newKey, 'label');
-    const isChosen = ![locator, ...ledger.renames.formerNames(locator)].some(({ label }) => label === chosen);
+    const isChosen = ![locator, ...ledger.names.formerNames(locator)].some(({ label }) => label === chosen);
     const expected = isChosen ? labelNumber(chosen) : former.labelOf(locator.fingerprint?.value ?? '');
     if ([undefined, expected].includes(objects.labelOf(own))) return null;
     if (this.#kind === 'successor' && objects.labelOf(own) === labelNumber(chosen)) return null;
