@@ -1,17 +1,11 @@
 /** The guards of the retirement hold for keys that are switched off, and for keys that are only stated to be unused. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { MigrationFixture, preparedOnce, simulated, waits } from '../support/migration/migration-fixture.ts';
+import { setClock } from '../support/migration/set-clock.ts';
 import { generateSecret } from '../support/pkcs11/application-keys.ts';
 import { WITHOUT_SWITCH_OFF } from '../support/yubihsm/working-keys.ts';
-
-function setClock(days: number): void {
-  vi.useRealTimers();
-  const now = Date.now() + days * 86_400_000;
-  vi.useFakeTimers({ toFake: ['Date'], now, shouldAdvanceTime: true, advanceTimeDelta: 1 });
-  onTestFinished(() => void vi.useRealTimers());
-}
 
 describe.each([
   ['is switched off', true],

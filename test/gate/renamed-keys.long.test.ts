@@ -1,5 +1,5 @@
 /** Somebody renames keys during a migration, or restores a device under another serial number. */
-import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKM } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -8,7 +8,7 @@ import { addLosses } from '../support/migration/accepted-results.ts';
 import { MigrationFixture, preparedOnce, simulated, work } from '../support/migration/migration-fixture.ts';
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
-import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { labelled, rename, restore } from '../support/pkcs11/name-accidents.ts';
 
 const IV = Buffer.alloc(16, 7);
 const LINES = `keys: keys.csv
@@ -17,34 +17,8 @@ inputs: { elsewhere: "only the listed file, says Ada", without_csr: true }
 trust: [{ keys: [inbox], statement: "all verifiers have the new key, says Ada" }]`;
 const FIXED = { attributes: { EXTRACTABLE: false } };
 
-type Token = Parameters<Parameters<typeof onToken>[2]>[0];
 /** The first statement does not cover a key that is newer than it. */
 const RESTATED = LINES.replace('says Ada', 'says Ada about the new key too');
-
-function labelled({ module, session }: Token, label: string): readonly bigint[] {
-  return module.findObjects(session, template({ LABEL: label }));
-}
-
-async function rename(
-  fixture: MigrationFixture,
-  device: string,
-  changes: Record<string, Parameters<typeof template>[0]>,
-) {
-  await onToken(fixture, device, async (token) => {
-    for (const [label, name] of Object.entries(changes))
-      for (const handle of labelled(token, label))
-        await token.module.C_SetAttributeValue(token.session, handle, template(name));
-  });
-}
-
-function restore({ dir }: MigrationFixture, device: string): void {
-  const folder = join(dir, 'simulated', device);
-  const former = readFileSync(join(folder, 'serial'), 'utf8').trim();
-  const serial = `${former.slice(0, -1)}${former.endsWith('0') ? '1' : '0'}`;
-  writeFileSync(join(folder, 'serial'), `${serial}\n`);
-  for (const name of readdirSync(folder).filter((each) => each.includes(former)))
-    renameSync(join(folder, name), join(folder, name.replace(former, serial)));
-}
 
 /** The file of `orders` is converted, and waits for its cut-over. */
 const converted = preparedOnce(async () => {

@@ -12,7 +12,7 @@ import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../
 import { addRun } from '../../records/ledger/run-facts.ts';
 import { momentsOf, noteRun } from '../../records/ledger/run-moments.ts';
 import { sharedFolder } from '../../records/ledger/shared-folder.ts';
-import { byRank, EARLIER_RELEASE } from '../../records/order/moment.ts';
+import { byRank, EARLIER_RELEASE, rankOf } from '../../records/order/moment.ts';
 import { Positions } from '../../records/order/positions.ts';
 import type { KnownRuns } from '../status/known-runs.ts';
 import type { RunRecord } from '../status/run-record.ts';
@@ -80,11 +80,41 @@ export async function knownRuns(
   ledger.keyObjects.advanceTo();
   for (const folder of [home, sharedFolder(home)])
     for (const error of await unknownFiles(folder)) noteUnreadable(error);
-  for (const record of await storedRecords(home, ledger, noteUnreadable))
-    await addRecord(ledger, record).catch(noteUnreadable);
+  const stored = await storedRecords(home, ledger, noteUnreadable);
+  for (const record of stored) await addRecord(ledger, record).catch(noteUnreadable);
+  ledger.readAgain = readerOfLaterRecords(home, ledger, new Set(stored.map(nameOfRecord)));
   ledger.finish();
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
   return { ledger, records, unreadable, wavesOfRuns };
+}
+
+const nameOfRecord = ({ head }: StoredRecord): string =>
+  [head.kind, head.device.serial, rankOf(head), head.total].join();
+
+/** A run destroys many keys in a second, and need not look for new records before each of them. */
+const FRESH_MS = 250;
+
+/** Other runs need no second reading, because a rollback cannot begin while a run has claimed its devices. */
+function readerOfLaterRecords(home: string, ledger: Ledger, known: Set<string>): () => Promise<void> {
+  let reading: Promise<void> | undefined;
+  let readAt = Number.NEGATIVE_INFINITY;
+  const read = async (): Promise<void> => {
+    await ledger.others?.refresh();
+    // The first reading has reported the damaged records.
+    for (const record of await storedRecords(home, ledger, (error) => void operatorError(error))) {
+      if (record.head.kind === 'inventory' || known.has(nameOfRecord(record))) continue;
+      await addRecord(ledger, record);
+      known.add(nameOfRecord(record));
+    }
+    readAt = performance.now();
+  };
+  return async () => {
+    if (performance.now() - readAt < FRESH_MS) return;
+    reading ??= read().finally(() => {
+      reading = undefined;
+    });
+    await reading;
+  };
 }
 
 /** Returns the records in the order in which they count. `onError` gets the error of each one that cannot be read. */

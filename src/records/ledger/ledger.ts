@@ -133,6 +133,8 @@ export class Ledger {
   /** Set if the state directory shares a database with other computers. */
   others: SharedRecords | undefined;
   firstReadings = new FirstReadings();
+  /** Adds what other commands and computers have found since. A run can wait for days before it destroys a key. */
+  readAgain: () => Promise<void> = () => Promise.resolve();
   readonly #loggedStatements = new Map<string, LoggedStatement[]>();
   /** The names that each device has had in devices files, by its serial number. */
   readonly #deviceNames = new Map<string, Set<string>>();

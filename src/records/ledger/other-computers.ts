@@ -49,9 +49,6 @@ const mayBeAboutFiles = ({ finding, file }: Pick<CheckResult, 'finding' | 'file'
 
 const isCheck = (name: string): boolean => ledgerKindOf(name) === 'check';
 
-/** A run destroys many keys in a second, and need not ask the database for each of them. */
-const FRESH_MS = 250;
-
 type Exchange = (options: { readonly waits: boolean }) => Promise<void>;
 
 export class OtherComputers implements SharedRecords {
@@ -63,8 +60,6 @@ export class OtherComputers implements SharedRecords {
   #checks: readonly SharedCheck[] = [];
   /** Maps the name of each object to the standing objections of other computers. */
   #objections: ReadonlyMap<string, readonly StandingObjection[]> = new Map();
-  #refreshing: Promise<void> | undefined;
-  #refreshedAt = Number.NEGATIVE_INFINITY;
   /** Only during a check. */
   #checking: { readonly files: () => ExaminedFiles; readonly dismissed: string | undefined } | undefined;
 
@@ -84,25 +79,16 @@ export class OtherComputers implements SharedRecords {
     return others;
   }
 
-  /** A run can wait for days before it destroys a key. Rejects if the database stays away. */
+  /** Rejects if the database stays away. */
   async refresh(): Promise<void> {
-    if (performance.now() - this.#refreshedAt < FRESH_MS) return;
-    this.#refreshing ??= this.#readAgain().finally(() => {
-      this.#refreshing = undefined;
-    });
-    await this.#refreshing;
+    await this.#exchange({ waits: true });
+    await this.#read();
+    this.problem = undefined;
   }
 
   /** Rejects unless the database has all records of this computer. */
   publish(): Promise<void> {
     return this.#exchange({ waits: false });
-  }
-
-  async #readAgain(): Promise<void> {
-    await this.#exchange({ waits: true });
-    await this.#read();
-    this.problem = undefined;
-    this.#refreshedAt = performance.now();
   }
 
   async #read(): Promise<void> {

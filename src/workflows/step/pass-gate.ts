@@ -8,6 +8,7 @@ import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { Gate } from '../../gate/gate.ts';
 import type { Question } from '../../gate/questions.ts';
 import { statementBehind, type Verdict } from '../../gate/verdict.ts';
+import { judgeRetirement } from '../../gate/waiting-time.ts';
 import { whyWithdrawn } from '../../gate/withdrawn.ts';
 import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/steps/gated-steps.ts';
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
@@ -78,7 +79,7 @@ export async function passGate(
     const reason = await run.gate.whyNoNewSuccessor(planned.source.record);
     return reason === null ? {} : refuse(label, reason);
   }
-  await run.gate.ledger.others?.refresh();
+  await run.gate.ledger.readAgain();
   const isRetiring = item !== null && migrationOf(run.plan) !== undefined;
   const withdrawn = isRetiring ? whyNoLongerChosen(run, context, loss) : null;
   if (withdrawn !== null) return { withdrawn };
@@ -90,6 +91,8 @@ export async function passGate(
     if (locatorName(key.locator) === canary) continue;
     const record = await readNow(run, step, key);
     const isItem = item !== null && locatorName(item.locator) === locatorName(key.locator);
+    const restarted = isItem && loss === 'key' ? whyWaitEnded(run, context, record) : null;
+    if (restarted !== null) passage = { ...passage, ...refuse(shownName(record), restarted) };
     const question = {
       ...questionOf(step, run.playbook, context.values),
       // The gate reads the inputs of a migration's file as they are now.
@@ -110,6 +113,17 @@ export async function passGate(
     else if (loss === 'use' && isItem) passage = { ...passage, ...comparedValue(run, verdict, record) };
   }
   return passage;
+}
+
+/** An earlier step has checked the waiting time, but somebody may have seen the key working since. */
+function whyWaitEnded(
+  { gate: { ledger }, playbook, clock }: GatedRun,
+  { steps }: SequenceContext,
+  record: KeyRecord,
+): string | null {
+  if (!playbook.each.some(({ id, spec }) => spec.asksRuns && id in steps)) return null;
+  const { isReady, reason } = judgeRetirement(record, { ledger, days: 0, now: clock.now() });
+  return isReady ? null : reason;
 }
 
 /** Since the plan, a named successor may have gone, or a successor may have come under another id. */

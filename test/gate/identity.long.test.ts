@@ -1,0 +1,169 @@
+/** A fact, a decision or a statement about one object never releases another one. */
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
+import { openSession } from '../../src/index.ts';
+import { MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
+import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
+import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { remove, rename, restore } from '../support/pkcs11/name-accidents.ts';
+
+const FIXED = { attributes: { EXTRACTABLE: false } };
+
+/** Returns the labels of the objects for which the old device is still needed. */
+async function needed(fixture: MigrationFixture): Promise<string[]> {
+  const { stdout } = await fixture.keyferry('check', '--json');
+  const { objects } = JSON.parse(stdout) as { objects: { label: string; mayGo: boolean }[] };
+  return objects.flatMap(({ label, mayGo }) => (mayGo ? [] : label)).sort();
+}
+
+describe('one secret has two names, and one of them is left behind', () => {
+  const piloted = preparedOnce(async () => {
+    const fixture = new MigrationFixture();
+    await generateSecret(fixture, 'pilot');
+    await onToken(fixture, 'source', async ({ module, session }) => {
+      const key = { CLASS: CKO.SECRET_KEY, KEY_TYPE: CKK.AES, VALUE: Buffer.alloc(32, 9), TOKEN: true };
+      const uses = { SENSITIVE: true, EXTRACTABLE: true, ENCRYPT: true, DECRYPT: true, WRAP: false, UNWRAP: false };
+      for (const label of ['orders', 'twin'])
+        await module.C_CreateObject(session, template({ ...key, ...uses, LABEL: label, ID: label }));
+    });
+    fixture.write('keys.csv', 'label,wave\npilot,pilot\norders,rest\n');
+    fixture.write('leave.csv', 'label,by,reason\ntwin,Ada,only a duplicate of orders\n');
+    fixture.describe('keys: keys.csv\nleave: leave.csv');
+    await fixture.migrate(0, '--wave', 'pilot');
+    return fixture;
+  });
+
+  test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
+    ['', () => undefined, 'orders'],
+    [', and the other is relabelled', (fixture) => rename(fixture, 'source', { orders: { LABEL: 'a' } }), 'a'],
+    [', and the device is restored', (fixture) => restore(fixture, 'source'), 'orders'],
+  ])('the other one still moves after the duplicate is deleted%s', async (_, accident, label) => {
+    const fixture = await piloted();
+    await remove(fixture, 'source', 'twin');
+    await accident(fixture);
+    expect(await needed(fixture)).toEqual([label]);
+    expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
+    expect(await fixture.labels('target')).toEqual([label, 'pilot']);
+  });
+
+  test('a key that may be either of them inherits no decision, until it has its name again', async () => {
+    const fixture = await piloted();
+    await remove(fixture, 'source', 'twin');
+    await rename(fixture, 'source', { orders: { LABEL: 'a', ID: 'a' } });
+    expect(await needed(fixture)).toEqual(['a']);
+    await rename(fixture, 'source', { a: { LABEL: 'orders', ID: 'orders' } });
+    expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
+  });
+
+  test('the copy of a deleted duplicate does not serve the other name, however many checks follow', async () => {
+    const fixture = await piloted();
+    fixture.write('keys.csv', 'label,wave\npilot,pilot\ntwin,pilot\norders,rest\n');
+    fixture.describe('keys: keys.csv');
+    await fixture.migrate(0, '--wave', 'pilot');
+    await remove(fixture, 'source', 'twin');
+    fixture.write('keys.csv', 'label,wave\npilot,pilot\norders,rest\n');
+    await generateSecret(fixture, 'late');
+    await fixture.json(0, 'run', 'hsm-to-hsm', '--yes', '-i', 'prefix=late');
+    for (let count = 0; count < 3; count += 1)
+      expect((await fixture.keyferry('check')).stdout).not.toContain('renamed key');
+    expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
+    expect(await fixture.labels('target')).toEqual(['late', 'orders', 'pilot', 'twin']);
+  });
+});
+
+describe('the statement in a row', () => {
+  const ROWS =
+    'label,elsewhere\nprevious,"its data was converted, says Ada"\ncurrent,\ninbox,"no mail is left, says Ada"\n';
+  const generateInbox = (fixture: MigrationFixture) =>
+    onToken(fixture, 'source', async (token) => {
+      const name = { TOKEN: true, ID: 'inbox', LABEL: 'inbox' };
+      const uses = { SENSITIVE: true, EXTRACTABLE: false, SIGN: false, DECRYPT: true, UNWRAP: false };
+      await makeRsa(token, { ...name, ENCRYPT: true }, { ...name, ...uses });
+    });
+  const replaced = preparedOnce(async () => {
+    const fixture = new MigrationFixture();
+    for (const label of ['previous', 'current']) await generateSecret(fixture, label, FIXED);
+    await generateInbox(fixture);
+    fixture.write('keys.csv', ROWS);
+    fixture.describe('keys: keys.csv\ninputs: { without_csr: true }');
+    await fixture.migrate(4);
+    expect(await needed(fixture)).toEqual(['current']);
+    return fixture;
+  });
+
+  test('follows its key to another label', async () => {
+    const fixture = await replaced();
+    await rename(fixture, 'source', { previous: { LABEL: 'expired' } });
+    expect(await needed(fixture)).toEqual(['current']);
+  });
+
+  test('does not pass to the key that takes the label, until somebody writes it in other words', async () => {
+    const fixture = await replaced();
+    await rename(fixture, 'source', { previous: { LABEL: 'expired' }, current: { LABEL: 'previous' } });
+    expect(await needed(fixture)).toEqual(['expired', 'previous']);
+    expect((await fixture.keyferry('check', '--explain', 'previous')).stdout).toContain('in other words');
+    const rows = 'expired,"its data was converted, says Ada"\nprevious,"so was this, says Ada"';
+    fixture.write('keys.csv', ROWS.replace(/previous.*\ncurrent,/, rows));
+    expect(await needed(fixture)).toEqual([]);
+  });
+
+  test.each<[string, (fixture: MigrationFixture) => unknown]>([
+    ['previous', (fixture) => generateSecret(fixture, 'previous', FIXED)],
+    ['inbox', generateInbox],
+  ])('does not pass to a key that is generated again under the name %s', async (label, generate) => {
+    const fixture = await replaced();
+    await remove(fixture, 'source', label);
+    await generate(fixture);
+    await fixture.keyferry('check');
+    await remove(fixture, 'target', label);
+    await fixture.keyferry('check');
+    await fixture.keyferry('migrate', '--yes');
+    expect(await fixture.labels('target')).toContain(label);
+    expect(await needed(fixture)).toEqual(['current', label].sort());
+  });
+
+  test('counts for no key while the record of its binding is damaged', async () => {
+    const fixture = await replaced();
+    const folder = join(fixture.dir, '.keyferry', 'ledger');
+    const [name = ''] = readdirSync(folder).filter((each) => each.startsWith('row-statements-'));
+    writeFileSync(join(folder, name), '{"format":1,"total":2}\n');
+    expect(await needed(fixture)).toEqual(['current', 'inbox', 'previous']);
+  });
+});
+
+test('a general statement does not pass to a key without a check value that takes the whole name of another', async () => {
+  const fixture = new MigrationFixture();
+  const generate = (label: string) =>
+    onToken(fixture, 'source', async (token) => {
+      const name = { TOKEN: true, ID: label, LABEL: label };
+      await makeRsa(token, name, { ...name, SENSITIVE: true, EXTRACTABLE: false, SIGN: false, DECRYPT: true });
+    });
+  await generate('inbox');
+  fixture.describe('inputs: { without_csr: true, elsewhere: "no mail is left, says Ada" }');
+  await fixture.migrate(0);
+  for (const device of ['source', 'target']) await rename(fixture, device, { inbox: { LABEL: 'old', ID: 'old' } });
+  await generate('inbox');
+  await fixture.migrate(4);
+  expect(await needed(fixture)).toEqual(['inbox']);
+});
+
+test('two sessions in one process each know the renames of their own state directory', async () => {
+  const fixture = new MigrationFixture();
+  await generateSecret(fixture, 'orders');
+  await generateSecret(fixture, 'mail');
+  fixture.write('keys.csv', 'label,wave\nmail,1\norders,2\n');
+  fixture.describe('keys: keys.csv');
+  await fixture.migrate(0, '--wave', '1');
+  await rename(fixture, 'source', { orders: { LABEL: 'a' } });
+  const open = (home: string) =>
+    openSession({ devices: join(fixture.dir, 'devices.yaml'), home: join(fixture.dir, home) });
+  const [own, other] = [await open('.keyferry'), await open('other')];
+  await other.check('source', ['target']);
+  const confirm = async () => Boolean(await other.check('source', ['target']));
+  const { runs } = await own.migrate(join(fixture.dir, 'migration.yaml'), { wave: '2', confirm });
+  expect(runs).toMatchObject([{ summary: { migrated: 1 } }]);
+  expect(await fixture.labels('target')).toEqual(['a', 'mail']);
+});
