@@ -26,6 +26,7 @@ inputs:
   csr_without: { type: string, default: "", description: "purposes and extensions that the CSRs leave out, such as clientAuth, must-staple" }
   rewrite_csr: { type: boolean, default: false, description: "writes a CSR again if it differs from these inputs, and keeps the earlier one" }
   extractable: { type: boolean, default: false, description: "with false, the new private keys can never be exported" }
+  also_extractable: { type: boolean, default: false, description: "also replaces extractable keys, for example if the target does not take their type" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
   domains: { type: string, default: "", description: "only a YubiHSM: the domains of the new keys, such as 1,3; empty: those of the old keys, or the only one of the login" }
@@ -46,7 +47,7 @@ inputs:
 
 keys:
   from: source
-  where: key.class == "private" && (key.sign || key.decrypt || key.unwrap || key.derive) && !key.may_leave && !key.is_later_version && key.label.startsWith(inputs.prefix)
+  where: key.class == "private" && (key.sign || key.decrypt || key.unwrap || key.derive) && (!key.may_leave || inputs.also_extractable) && !key.is_later_version && key.label.startsWith(inputs.prefix)
 
 prepare:
   - do: file.check-folder

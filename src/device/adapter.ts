@@ -142,6 +142,8 @@ export interface Finding {
   readonly privateCopy?: Locator | undefined;
   /** For `block`: another object is in the way, so the call may work with another name. */
   readonly isNameTaken?: true;
+  /** For `block`: no key of this type, length or curve can take this way, whatever its name and the inputs are. */
+  readonly isRefusedKind?: true;
   /**
    * For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them.
    * weak-mechanism: the key could move if the operator allowed this mechanism. unproven-mechanism: a device lists the

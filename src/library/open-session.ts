@@ -210,7 +210,11 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
         const { leave, explain, withoutComputer } = given;
         if (explain !== undefined && typeof explain !== 'string')
           throw new KeyferryError('usage', 'explain must be the label or id of an object; nothing was done.');
-        const checked = await checkOldDevice(caller, { old, others }, { ...options, leave, explain, withoutComputer });
+        const checked = await checkOldDevice(
+          caller,
+          { old, others },
+          { ...options, leave, explain, withoutComputer, obstacleOf: 'read' },
+        );
         const { report, unusedRows, explained } = checked;
         return asJson({
           ...checkJson(report),

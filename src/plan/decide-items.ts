@@ -217,6 +217,7 @@ async function previewGroup<Item extends Candidate>(
       if (climb === undefined || draft?.action !== 'block') return false;
       if (climb.stepDown(draft.blocks)) return true;
       draft.reasons.splice(0, Infinity, ...climb.reasons());
+      draft.lacksMechanism = climb.isHopeless();
       return false;
     });
   }

@@ -26,6 +26,8 @@ export interface Draft {
   readonly reasons: string[];
   /** The findings that block the item, each reason once. */
   readonly blocks: Finding[];
+  /** True if the devices have no mechanism that could move the key. */
+  lacksMechanism?: boolean;
   skipCause?: ItemCause['code'] | undefined;
   readonly notes: string[];
   /** The positions of the notes that only repeat what the plan is for. */

@@ -36,6 +36,7 @@ import { namesOnTarget, withDistinctNames, withNewKeys } from './target/new-name
 import { withPreparedRows } from './target/prepared-rows.ts';
 import { tiesToStore } from './target/service-keys.ts';
 import { withOwnIds } from './target/successor-ids.ts';
+import { rulesOutMechanism } from './wrapping/choose-mechanism.ts';
 
 /** `total` is null while the planner finds the keys or files, and their number while it checks them. */
 export type PlanProgress = (count: number, total: number | null) => void;
@@ -97,8 +98,8 @@ export async function planItems(
     noteLostUses(draft);
     const item = planItem(candidate, draft, items.at(-1));
     // The digest of any other plan covers its causes, and a saved plan must keep its digest.
-    if (context.isSurvey === true && draft.blocks.length > 0 && draft.blocks.every(({ isNameTaken }) => isNameTaken))
-      Object.assign(item, { causes: [{ code: 'name-taken' }] });
+    const code = context.isSurvey === true && draft.action === 'block' ? causeForSurvey(draft) : undefined;
+    if (code !== undefined) Object.assign(item, { causes: [...causesOf(draft), { code }] });
     const objection = pin?.objection(item) ?? hold?.(item) ?? null;
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
@@ -172,6 +173,11 @@ const shared = <Value>(list: readonly Value[], previous: readonly Value[] | unde
 function causesOf({ blocks, skipCause }: Draft): readonly ItemCause[] {
   if (skipCause !== undefined) return [{ code: skipCause }];
   return blocks.flatMap(({ cause, values }) => (cause === undefined ? [] : { code: cause, ...(values && { values }) }));
+}
+
+function causeForSurvey({ blocks, lacksMechanism = rulesOutMechanism(blocks) }: Draft): ItemCause['code'] | undefined {
+  if (lacksMechanism || blocks.some(({ isRefusedKind }) => isRefusedKind)) return 'refused-kind';
+  return blocks.length > 0 && blocks.every(({ isNameTaken }) => isNameTaken) ? 'name-taken' : undefined;
 }
 
 interface Candidates {

@@ -9,19 +9,23 @@ interface Row {
   readonly playbook: ShippedName;
   /** The earlier stages on whose results the plan of this stage depends. */
   readonly needs?: readonly string[];
+  /** The input that the stage always sets itself, whatever the migration says. */
+  readonly sets?: string;
 }
 
+const KEY_STAGES = ['move', 'replace', 'replace-pairs'];
+
 const TABLE = {
-  escrow: { kind: 'copy', playbook: 'to-hsm' },
+  escrow: { kind: 'copy', playbook: 'to-hsm', sets: 'extractable' },
   move: { kind: 'copy', playbook: 'to-hsm' },
   replace: { kind: 'replace', playbook: 'replace-keys' },
-  'replace-pairs': { kind: 'replace', playbook: 'replace-signing-keys' },
+  'replace-pairs': { kind: 'replace', playbook: 'replace-signing-keys', sets: 'folder' },
   objects: { kind: 'copy', playbook: 'copy-objects' },
-  certificates: { kind: 'certify', playbook: 'store-certificates', needs: ['replace-pairs'] },
-  data: { kind: 'convert', playbook: 'reencrypt-data', needs: ['move', 'replace', 'replace-pairs'] },
-  deks: { kind: 'convert', playbook: 'rewrap-data-keys', needs: ['move', 'replace', 'replace-pairs'] },
-  'cut-over': { kind: 'commit', playbook: 'commit-data', needs: ['data', 'deks'] },
-  share: { kind: 'share', playbook: 'share-keys' },
+  certificates: { kind: 'certify', playbook: 'store-certificates', needs: ['replace-pairs'], sets: 'files' },
+  data: { kind: 'convert', playbook: 'reencrypt-data', needs: KEY_STAGES, sets: 'manifest' },
+  deks: { kind: 'convert', playbook: 'rewrap-data-keys', needs: KEY_STAGES, sets: 'manifest' },
+  'cut-over': { kind: 'commit', playbook: 'commit-data', needs: ['data', 'deks'], sets: 'manifest' },
+  share: { kind: 'share', playbook: 'share-keys', sets: 'user' },
   'retire-1': { kind: 'retire', playbook: 'retire-keys-1-stop-encrypting' },
   'retire-2': { kind: 'retire', playbook: 'retire-keys-2-stop-decrypting' },
   'retire-3': { kind: 'retire', playbook: 'retire-keys-3-destroy' },

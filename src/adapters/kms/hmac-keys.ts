@@ -15,7 +15,7 @@ import {
 } from '../../primitives/keys/hmac-hash.ts';
 import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import { type ImportableSpec, importableSpec } from './key-model.ts';
-import { type Derivation, derive, noValue, specMismatch } from './routes.ts';
+import { type Derivation, derive, noSpec, noValue, specMismatch } from './routes.ts';
 
 const SPECS: Readonly<Record<KmsHash, ImportableSpec>> = {
   sha224: 'HMAC_224',
@@ -57,10 +57,11 @@ export function hmacSpecOfCopy(like: KeyRef, input: string | undefined, region: 
     like.locator.type === 'other'
       ? ''
       : '; if its applications use another hash, name it in the column hmac-hash of a list of keys';
-  if (spec === null) return noValue(`${problem}${way}`);
+  const refuse = way === '' ? noSpec : noValue;
+  if (spec === null) return refuse(`${problem}${way}`);
   const mismatch = specMismatch(spec, like, region);
   if (mismatch === null) return derive(spec);
-  return noValue(`${named.by} names ${hashInWords(named.hash)} for it, but ${mismatch}${way}`);
+  return refuse(`${named.by} names ${hashInWords(named.hash)} for it, but ${mismatch}${way}`);
 }
 
 function specByLength(like: KeyRef, region: string): Derivation<ImportableSpec> {
@@ -69,7 +70,7 @@ function specByLength(like: KeyRef, region: string): Derivation<ImportableSpec> 
   if (spec !== undefined) return derive(spec);
   const fitting = KMS_HASHES.filter((hash) => specMismatch(SPECS[hash], like, region) === null);
   if (fitting.length === 0)
-    return noValue(`AWS KMS imports HMAC keys of 224 to 1024 bits, not ${bits}, whatever the input hmac_hash says`);
+    return noSpec(`AWS KMS imports HMAC keys of 224 to 1024 bits, not ${bits}, whatever the input hmac_hash says`);
   const length = bits === 0 ? 'unknown length' : `${bits} bits`;
   return noValue(
     `no HMAC spec follows from a secret of ${length}; name the hash that its applications use (${fitting.join(', ')}) in ${HASH_SETTINGS}`,

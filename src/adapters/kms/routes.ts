@@ -6,7 +6,7 @@
 
 import type { AlgorithmSpec } from '@aws-sdk/client-kms';
 import { blockMechanism, type Finding } from '../../device/adapter.ts';
-import { type BlockCause, block } from '../../device/kit/action.ts';
+import { type BlockCause, block, REFUSED_KIND } from '../../device/kit/action.ts';
 import { hasHmacType } from '../../primitives/keys/allowed-losses.ts';
 import { readHash } from '../../primitives/keys/hmac-hash.ts';
 import type { ImportParametersFields } from '../../primitives/keys/import-parameters.ts';
@@ -151,6 +151,9 @@ export const noValue = (problem: string, blockCause?: BlockCause): Derivation<ne
   blockCause,
 });
 
+/** For a key of a type, length or curve that AWS KMS does not import. */
+export const noSpec = (problem: string): Derivation<never> => noValue(problem, REFUSED_KIND);
+
 const RSA_BY_BITS: Readonly<Record<number, ImportableSpec>> = {
   2048: 'RSA_2048',
   3072: 'RSA_3072',
@@ -171,15 +174,15 @@ export function specForSource(source: KeyRef, region: string): Derivation<Import
           'SYMMETRIC_DEFAULT',
           `the source does not report the length of the key, which must be ${needed} bits${place}`,
         );
-      if (bits !== needed) return noValue(`AWS KMS accepts only AES-${needed}${place}, not AES-${bits}`);
+      if (bits !== needed) return noSpec(`AWS KMS accepts only AES-${needed}${place}, not AES-${bits}`);
       return derive('SYMMETRIC_DEFAULT', isInChina(region) ? 'AWS KMS will use the key with SM4, not with AES' : null);
     }
     case 'des3':
-      return noValue('triple DES has no counterpart in AWS KMS');
+      return noSpec('triple DES has no counterpart in AWS KMS');
     case 'rsa': {
-      if (isInChina(region)) return noValue(NO_RSA);
+      if (isInChina(region)) return noSpec(NO_RSA);
       const spec = RSA_BY_BITS[bits];
-      return spec === undefined ? noValue(`AWS KMS has no RSA key of ${bits} bits (2048, 3072, 4096)`) : derive(spec);
+      return spec === undefined ? noSpec(`AWS KMS has no RSA key of ${bits} bits (2048, 3072, 4096)`) : derive(spec);
     }
     case 'ec': {
       const namedCurve = source.record?.curve;
@@ -188,11 +191,11 @@ export function specForSource(source: KeyRef, region: string): Derivation<Import
       const isGuess = namedCurve === undefined && curve === 'P-256';
       const note = isGuess ? 'this is assumed to be a key on P-256; for secp256k1, set spec: ECC_SECG_P256K1' : null;
       const spec = SPEC_BY_CURVE[curve];
-      return spec === undefined ? noValue(`AWS KMS does not import keys on ${curve}`) : derive(spec, note);
+      return spec === undefined ? noSpec(`AWS KMS does not import keys on ${curve}`) : derive(spec, note);
     }
     default:
       if (source.record?.algorithm === 'ed25519') return derive('ECC_NIST_EDWARDS25519');
-      return noValue(
+      return noSpec(
         source.record?.algorithm === undefined
           ? 'of a type that keyferry does not know'
           : `keyferry cannot import keys of type ${source.record.algorithm} into AWS KMS`,

@@ -66,6 +66,7 @@ async function checkAndShow(
   const { report, objects, unusedRows, explained } = await checkOldDevice(shell, names, {
     ...options,
     migrationFile: migration?.file,
+    obstacleOf: 'read',
   });
   if (migration !== null) await recordMigration(options.home, migration);
   await showCheck(screen, { report, unusedRows, explained }, options);

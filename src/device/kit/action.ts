@@ -97,7 +97,11 @@ export const blocks = (...reasons: readonly (string | null)[]): readonly Finding
 /** In a preview, these errors concern one call only, so they block that call and not the plan. */
 const BLOCKING: readonly ErrorCode[] = ['argument-invalid', 'file-unreadable', 'file-unsafe'];
 
-export type BlockCause = Pick<Finding, 'cause' | 'values'>;
+export type BlockCause = Pick<Finding, 'cause' | 'values' | 'isRefusedKind'>;
+
+/** A migration offers a successor for a key that is blocked in this way. */
+export const REFUSED_KIND = { isRefusedKind: true } as const;
+export const blockKind = (reason: string): Finding => ({ ...block(reason), ...REFUSED_KIND });
 
 /** An invalid argument, for code that serves both a preview and a call. The preview passes the cause on. */
 export class RefusedArgument extends KeyferryError {

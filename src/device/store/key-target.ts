@@ -13,7 +13,7 @@ import {
 import type { RestrictionName } from '../../primitives/keys/restrictions.ts';
 import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { type LastingArgsOf, object, optional } from '../../primitives/schema/shape.ts';
-import { done, note } from '../kit/action.ts';
+import { done, note, REFUSED_KIND } from '../kit/action.ts';
 import { targetCompanions } from '../kit/companions.ts';
 import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';
@@ -178,7 +178,10 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
       );
       const findings = await arrivalFindings(open, arrivals, { salt, hasUniqueLabels });
       return findings.map((own, index) => {
-        const key = arrivals[index]?.key;
+        const { key, like } = arrivals[index] ?? {};
+        // A key that would arrive under another label is not refused for its kind.
+        const renamed = like && typeof key === 'string' && arrivingKey(target, open.store, { like, label: 'key' });
+        if (typeof renamed === 'string') return own.map((finding) => ({ ...finding, ...REFUSED_KIND }));
         if (own.length > 0 || typeof key !== 'object') return own;
         // The plan compares the output `name` of all keys, and blocks the second key with a label.
         const name = hasUniqueLabels ? [{ ...note(''), outputs: { name: key.label } }] : [];

@@ -24,6 +24,10 @@ export class EscrowGaps {
     });
   }
 
+  hasGap(name: string): boolean {
+    return this.#keys.has(name);
+  }
+
   /** Returns null if this item of the stage `move` can stay as it is planned. */
   readonly hold = ({ action, source }: PlanItem): Pick<PlanItem, 'action' | 'reason'> | null => {
     const gap = source.kind === 'key' ? this.#keys.get(locatorName(source.record.locator)) : undefined;

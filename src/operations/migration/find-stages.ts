@@ -8,38 +8,38 @@ import { isConstantSerial } from '../../device/serial-numbers.ts';
 import { listedName, objectIn } from '../../plan/selection/listed-keys.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { ROUTES } from '../../playbook/shipped.ts';
-import { isReplacing, replacingStageOf, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
+import { isReplacing, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
 import { keys as counted } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { keptName } from '../../primitives/keys/compact-record.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
-import { type KeyRecord, type Locator, locatorName, shownName } from '../../primitives/keys/key-record.ts';
+import { type KeyRecord, type Locator, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { renameNotes } from '../../records/identity/rename-notes.ts';
 import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../records/ledger/ledger.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
-import { refuseSwappedDevices } from '../devices/swapped-devices.ts';
+import { refuseSwappedDevices, requireOtherDevices } from '../devices/swapped-devices.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
 import type { Task } from '../status/tasks.ts';
-import { type LateRoutes, lateRoutes } from './blocked-keys.ts';
-import { requireOtherDevices } from './check/check-old-device.ts';
 import { unmatchedTrustNotes } from './check/unmatched-trust.ts';
+import { chooseRoutes, type Route, type Routes, stageFor, surveyedRoutes } from './choose-route.ts';
 import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
-import { asksForAnother, lateCorrections } from './late-corrections.ts';
+import { lateCorrections } from './late-corrections.ts';
 import { leftKeysNotice } from './left-keys.ts';
 import { listedIn, loneObjects } from './listed-objects.ts';
+import { Obstacles } from './obstacles.ts';
 import { playbookOf } from './playbook-changes.ts';
-import { chosenKeys, listingOf, type OpenMigration } from './progress.ts';
+import { chosenKeys, type OpenMigration } from './progress.ts';
 import { followedBy } from './result.ts';
 import { type Explained, givenInputs, planStage, type Stage } from './stage.ts';
 import { replacingStage, type SurveyedKey } from './survey/survey.ts';
-import { surveyDevice } from './survey/survey-device.ts';
+import { type DeviceSurvey, surveyDevice } from './survey/survey-device.ts';
 
 export interface FoundStages {
   readonly stages: readonly Stage[];
@@ -50,8 +50,7 @@ export interface FoundStages {
   readonly unplanned: Map<string, Explained>;
   /** Null: the migration has no list of keys. */
   readonly listed: ReadonlyMap<string, Listing> | null;
-  /** Maps the `locatorName` of each key that no route can take to the reason. */
-  readonly blocked: ReadonlyMap<string, string>;
+  readonly obstacles: Obstacles;
   readonly versions: SeenVersions;
   /** Returns false for a certificate, public key or data object that nobody has to copy now. */
   readonly isNeeded: (object: Locator) => boolean;
@@ -87,7 +86,6 @@ export async function findKeyStages(
 ): Promise<FoundStages> {
   const { migration, options } = work;
   const ledger = await ledgerIn(options.home, options);
-  if (leave !== null) leave.names = ledger.names;
   await requireEscrowDevice(work, ledger);
   const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] }, ledger);
   // Two tokens of some modules have the same number, and the plans explain how to tell those apart.
@@ -97,7 +95,8 @@ export async function findKeyStages(
   const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });
   work.surveyed.serial = serial;
-  const listed = await listedIn(work, records, { serial, ledger });
+  const routed = await routeKeys(work, survey, { ledger, leave });
+  const { listed, isNeeded, chosen, routes, obstacles } = routed;
   await witness?.surveyed(survey.keys, listed, ledger.names);
   const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
   if (leftKeys) await work.caller.notice(leftKeys);
@@ -114,18 +113,13 @@ export async function findKeyStages(
       ),
     ])
       await work.caller.notice(note);
-  const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
-  const isChosen = isChosenBy(listed, leave);
-  const along = versionsAlong(work, records, isChosen);
-  const chosen = survey.keys.filter(({ record }) => isChosen(record));
-  const own = chosen.filter(({ record }) => !along.has(record));
-  const { blocked, playbooks } = await lateRoutes(work, own, { listed, ledger });
-  const isBlocked = ({ record }: SurveyedKey): boolean => blocked.size > 0 && blocked.has(locatorName(record.locator));
-  const unplanned = new Map(
-    own
-      .filter(needsStage)
-      .map(({ record, reason }) => [keptName(record.locator), { label: shownName(record), reason }]),
-  );
+  const unplanned = new Map<string, Explained>();
+  for (const [{ record, route: surveyed, reason }, route] of routes)
+    if (route.kind !== 'nothing' && surveyed !== 'nothing')
+      unplanned.set(keptName(record.locator), { label: shownName(record), reason });
+  // The first plan names the questions of all waves.
+  const laterKeys = options.wave === undefined ? [] : survey.keys.filter((key) => !routes.has(key));
+  const otherRoutes = surveyedRoutes(work, laterKeys, { listed, ledger });
   const manifests = new Map<StageName, ListedManifest>();
   for (const name of ['data', 'deks'] as const) {
     const [path, other] = name === 'data' ? [migration.data, migration.deks] : [migration.deks, migration.data];
@@ -145,22 +139,21 @@ export async function findKeyStages(
       keysWithFiles: options.wave === undefined ? null : chosen.map(({ record }) => record.locator).filter(hasFiles),
     });
   }
-  const replacedPairs = own.filter((key) => hasNewPair(work, key, ledger)).map(({ record }) => record);
+  const replacedPairs = [...routes].flatMap(([key, route]) => (hasNewPair(key, route, ledger) ? key.record : []));
   const job = replacedPairs.length === 0 ? undefined : await import('./due-requests.ts');
   const requests = await job?.dueRequests(work, replacedPairs, { ledger, listed });
   // A plan file has its own stages.
-  const stages =
-    options.plan !== undefined ? [] : await keyStages(work, chosen, { along, listed, ledger, isBlocked, playbooks });
+  const stages = options.plan !== undefined ? [] : await keyStages(work, routed, ledger);
   return {
     stages: [...stages, ...(requests?.stages ?? [])],
     dueRequests: requests?.labels ?? [],
-    blocked,
+    obstacles,
     unplanned,
     listed,
-    versions: new SeenVersions(records, isChosen, witness?.appeared),
+    versions: new SeenVersions(records, isChosenBy(listed, leave), witness?.appeared),
     isNeeded,
     manifests,
-    foreseen: foreseenTasks(survey, (key) => (isBlocked(key) ? undefined : fateOf(work, key)), {
+    foreseen: foreseenTasks(survey, (key) => fateOf(key, routes.get(key) ?? otherRoutes.get(key)), {
       ledger,
       migration: await followedBy(work, ledger),
     }),
@@ -172,6 +165,33 @@ export async function findKeyStages(
   };
 }
 
+export interface RoutedKeys extends Pick<FoundStages, 'listed' | 'isNeeded' | 'obstacles'> {
+  /** The keys that the lists of the migration give to its stages. */
+  readonly chosen: readonly SurveyedKey[];
+  /** The later versions that move with their key or share its successor. */
+  readonly along: ReadonlySet<KeyRecord>;
+  /** Has all chosen keys but these versions. */
+  readonly routes: Routes;
+}
+
+export async function routeKeys(
+  work: OpenMigration,
+  { source, keys }: DeviceSurvey,
+  { ledger, leave }: { readonly ledger: Ledger; readonly leave: LeaveList | null },
+): Promise<RoutedKeys> {
+  const records = keys.map(({ record }) => record);
+  const { serial } = source.description;
+  const listed = await listedIn(work, records, { serial, ledger });
+  if (leave !== null) leave.names = ledger.names;
+  const isChosen = isChosenBy(listed, leave);
+  const along = versionsAlong(work, records, isChosen);
+  const chosen = keys.filter(({ record }) => isChosen(record));
+  const own = chosen.filter(({ record }) => !along.has(record));
+  const routes = await chooseRoutes(work, own, { listed, ledger });
+  const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
+  return { listed, isNeeded, chosen, along, routes, obstacles: new Obstacles(work, routes, listed) };
+}
+
 /** This is outside `findKeyStages`, because a closure there would keep the ledger in memory until the command ends. */
 const neededObjects =
   (listed: FoundStages['listed'], leave: LeaveList | null, isOfDestroyed: IsOfPair): FoundStages['isNeeded'] =>
@@ -180,140 +200,48 @@ const neededObjects =
     !leave?.find(object) &&
     (object.class === 'data' || !isOfDestroyed(object));
 
-const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
-
-/** False for a key that has its copy or its successor. Public keys go with their private keys, or as objects. */
-const needsStage = (key: SurveyedKey): boolean =>
-  key.route !== 'nothing' &&
-  key.record.class !== 'public' &&
-  (!isReplaced(key) || key.to === undefined || replacingStageOf(key.by) !== undefined);
-
-/** Returns the name of the shipped playbook that moves or replaces the key, or undefined if none does. */
-function playbookFor({ migration, mover, to }: OpenMigration, key: SurveyedKey): string | undefined {
-  const { record, route, by } = key;
-  if (route === 'nothing' || record.class === 'public') return undefined;
-  if (replacingStageOf(by) !== undefined) return by;
-  if (!record.exportable) {
-    // A MAC key gets a successor too, and so does a pair that only derives. Whether anything still needs the old
-    // key is then a question about data.
-    const use = record.class === 'secret' ? record.attributes.sign : record.attributes.derive;
-    // The survey does not know the inputs, so the plan decides about the keys for which it has found no successor.
-    const isOpen = (route === 'decide' && use === true) || (isReplaced(key) && key.to === undefined);
-    const stage = isOpen && isKind(to, 'key-generator') ? replacingStage(record) : undefined;
-    return stage && STAGES[stage].playbook;
-  }
-  if (migration.playbooks?.move !== undefined) return STAGES.move.playbook;
-  const isDirect = ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
-  // The survey does not know the inputs, so the plan decides about the keys for which it has found no playbook.
-  return isDirect && (route === 'move' || route === 'move-pair') ? by : mover;
-}
-
-/** The survey does not know the list and the inputs, which can ask for another successor for a key that has one. */
-function playbookForAnother(work: OpenMigration, { record }: SurveyedKey, ledger: Ledger): string | undefined {
-  const entry = ledger.find(record);
-  if (entry === undefined) return undefined;
-  const finding = entry.objection?.finding;
-  const isWrong =
-    finding === 'other-hash' || finding === 'other-usage' || asksForAnother(work, record, entry.successor);
-  const stage =
-    ledger.awaitsAdoption(entry) || (isWrong && record.versionOf === undefined) ? replacingStage(record) : undefined;
-  return stage && STAGES[stage].playbook;
-}
-
-/**
- * The survey does not know the new names of the list, so it takes a renamed copy as it is. The last check knows whether
- * that copy lacks a certificate or its public key.
- */
-function playbookToComplete(
-  work: OpenMigration,
-  { record }: SurveyedKey,
-  listed: FoundStages['listed'],
-  ledger: Ledger,
-): string | undefined {
-  if (record.class !== 'private' || !record.exportable) return undefined;
-  if (listingOf(record.locator, listed).newName === undefined) return undefined;
-  const finding = ledger.find(record)?.objection?.finding;
-  return finding === 'lost-certificate' || finding === 'lost-public-key' ? work.mover : undefined;
-}
-
 /** True for a private key that has its successor, so that no other stage takes it. */
-function hasNewPair(work: OpenMigration, key: SurveyedKey, ledger: Ledger): boolean {
-  const { record } = key;
-  if (replacingStage(record) !== 'replace-pairs' || record.versionOf !== undefined) return false;
-  const hasStage = (playbookForAnother(work, key, ledger) ?? playbookFor(work, key)) !== undefined;
-  return !hasStage && ledger.find(record)?.arrival?.kind === 'successor';
+function hasNewPair({ record, refusal }: SurveyedKey, { playbook }: Route, ledger: Ledger): boolean {
+  if (replacingStage(record, refusal !== undefined) !== 'replace-pairs' || record.versionOf !== undefined) return false;
+  return playbook === undefined && ledger.find(record)?.arrival?.kind === 'successor';
 }
 
-function fateOf(work: OpenMigration, key: SurveyedKey): 'copy' | 'successor' | undefined {
-  const playbook = key.record.versionOf === undefined ? playbookFor(work, key) : undefined;
-  if (playbook === undefined) return undefined;
-  return replacingStageOf(playbook) !== undefined ? 'successor' : 'copy';
+function fateOf({ record }: SurveyedKey, route: Route | undefined): 'copy' | 'successor' | undefined {
+  if (record.versionOf !== undefined) return undefined;
+  if (route?.kind === 'replace') return 'successor';
+  return route?.kind === 'move' ? 'copy' : undefined;
 }
 
-/** Hands each group of the survey to its playbook. The escrow comes first, and then the moves by name. */
-async function keyStages(
+/** Hands the keys of each route to its playbook. The escrow comes first, and then the moves by name. */
+export async function keyStages(
   work: OpenMigration,
-  keys: readonly SurveyedKey[],
-  {
-    along,
-    listed,
-    ledger,
-    isBlocked,
-    playbooks,
-  }: Pick<FoundStages, 'listed'> &
-    Pick<LateRoutes, 'playbooks'> & {
-      isBlocked(key: SurveyedKey): boolean;
-      readonly ledger: Ledger;
-      readonly along: ReadonlySet<KeyRecord>;
-    },
+  { chosen, routes, listed }: RoutedKeys,
+  ledger: Ledger,
 ): Promise<readonly Stage[]> {
-  const { migration } = work;
-  const latePlaybook = ({ record }: SurveyedKey): string | undefined => {
-    const late = playbooks.size === 0 ? undefined : playbooks.get(locatorName(record.locator));
-    return late !== undefined && migration.playbooks?.move !== undefined ? STAGES.move.playbook : late;
-  };
-  const groups = groupBy(keys, (key) =>
-    along.has(key.record)
-      ? undefined
-      : (playbookForAnother(work, key, ledger) ??
-        latePlaybook(key) ??
-        playbookFor(work, key) ??
-        playbookToComplete(work, key, listed, ledger)),
-  );
+  const { escrow } = work.migration;
   const stages: Stage[] = [];
-  if (migration.escrow !== undefined) {
-    // A key that has moved already gets its escrow copy now.
+  if (escrow !== undefined) {
+    // A key that has moved already gets its escrow copy now. One that cannot move gets none.
     const isMoving = (key: SurveyedKey): boolean =>
-      (key.route === 'nothing' && !key.record.isCertificate && !key.record.isMetaObject) ||
-      (playbookFor(work, key) !== undefined && !isBlocked(key));
-    const moving = keys.filter((key) => key.record.exportable && isMoving(key) && ledger.isCounted(key.record.locator));
-    const locators = moving.map(({ record }) => record.locator);
-    if (locators.length > 0) stages.push(await escrowStage(work, migration.escrow, chosenKeys(locators, listed)));
+      key.route === 'nothing'
+        ? !key.record.isCertificate && !key.record.isMetaObject && key.refusal === undefined
+        : (routes.get(key)?.kind ?? 'move') === 'move';
+    const moving = chosen.filter((key) => key.record.exportable && isMoving(key));
+    const locators = moving.map(({ record }) => record.locator).filter((locator) => ledger.isCounted(locator));
+    if (locators.length > 0) stages.push(await escrowStage(work, escrow, chosenKeys(locators, listed)));
   }
-  for (const usual of [
+  const groups = groupBy(chosen, (key) => routes.get(key)?.playbook);
+  for (const shipped of [
     ...ROUTES.map(({ name }) => name).sort(),
     ...STAGE_NAMES.filter(isReplacing).map((stage) => STAGES[stage].playbook),
   ]) {
-    const group = groups.get(usual);
+    const group = groups.get(shipped);
     if (group === undefined) continue;
-    const name = replacingStageOf(usual) ?? 'move';
-    const records = group.map(({ record }) => record);
-    const keyList = chosenKeys(
-      records.map(({ locator }) => locator),
-      listed,
-    );
-    const playbook = await playbookOf(work, name, usual);
-    const note = noteFor(work, { name, playbook }, records);
-    stages.push({
-      name,
-      playbook,
-      keyList,
-      ...(note !== undefined && { note }),
-      // The survey gives this stage an extractable key only if no device takes its type.
-      ...(name === 'replace' &&
-        records.some(({ attributes }) => attributes.extractable === true) && { input: { also_extractable: 'true' } }),
-      ...(name === 'replace-pairs' && { input: { folder: migration.requests } }),
-    });
+    const stage = await stageFor(work, shipped, group, listed);
+    const isRouted = (key: SurveyedKey): boolean => routes.get(key)?.kind !== 'none';
+    const records = group.filter(isRouted).map(({ record }) => record);
+    const note = noteFor(work, stage, records);
+    stages.push({ ...stage, ...(note !== undefined && { note }) });
   }
   return stages;
 }
@@ -362,11 +290,11 @@ function macNote(keys: readonly KeyRecord[]): string | undefined {
  * Returns the stages for certificates, public keys and data objects. The check reports the objects that no stage can
  * copy between these devices.
  */
-export async function otherStages(
+export async function objectStages(
   work: OpenMigration,
   { isNeeded, listed }: Pick<FoundStages, 'isNeeded' | 'listed'>,
 ): Promise<readonly Stage[]> {
-  const { migration, from, to } = work;
+  const { from, to } = work;
   const stages: Stage[] = [];
   const isAnyListed = listed === null || [...listed.keys()].some((name) => objectIn(name) !== null);
   if (canCopyObjects(from, to) && isAnyListed && (await mayHaveObjects(work))) {
@@ -378,15 +306,15 @@ export async function otherStages(
     for (const group of groupBy(objects, (each) => each.class === 'data').values())
       stages.push({ ...stage, keyList: chosenKeys(group, listed) });
   }
-  const hasFiles =
-    existsSync(migration.certificates) && readdirSync(migration.certificates).some((name) => !name.startsWith('.'));
-  if (hasFiles && isKind(to, 'key-generator'))
-    stages.push({
-      name: 'certificates',
-      playbook: await playbookOf(work, 'certificates'),
-      input: { files: join(migration.certificates, '*') },
-    });
   return stages;
+}
+
+export async function certificateStages(work: OpenMigration): Promise<readonly Stage[]> {
+  const { certificates } = work.migration;
+  const hasFiles = existsSync(certificates) && readdirSync(certificates).some((name) => !name.startsWith('.'));
+  if (!hasFiles || !isKind(work.to, 'key-generator')) return [];
+  const input = { files: join(certificates, '*') };
+  return [{ name: 'certificates', playbook: await playbookOf(work, 'certificates'), input }];
 }
 
 /**

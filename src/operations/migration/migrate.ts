@@ -164,10 +164,11 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
     checked = await checkOpenObjects(work, found);
   }
 
+  const needless = ownOf(checked).length === 0 ? planned.dropNeedlessBlocks() : [];
   const hasOpenFile = checked.objects.some(({ result }) => result.file !== undefined);
   if (runs.length > 0 && !hasOpenFile) await planned.planAwaitedCutOvers();
   const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options, runs });
-  const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes] };
+  const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes, ...needless] };
   const ending = endingOf(command, { ...partsOf(draft), check: report, cutOverKeys: cutOverKeys || undefined });
   return { ...ending, tasksIn: remaining.tasksIn.bind(remaining), forgottenCutOvers: planned.forgottenCutOvers };
 }
@@ -186,12 +187,12 @@ interface OpenObjects {
 
 async function checkOpenObjects(
   { caller, migration, options }: OpenMigration,
-  { blocked }: MigrationDraft['found'],
+  { obstacles }: MigrationDraft['found'],
 ): Promise<OpenObjects> {
   const { objects, report } = await checkOldDevice(
     caller,
     { old: migration.from, others: [migration.to] },
-    { ...options, blocked },
+    { ...options, obstacleOf: obstacles.of },
   );
   // No stage can help a key that an application still uses. It is a task of the retirement.
   const open = objects.filter(({ result }) => !isCleared(result) && result.finding !== 'in-use');

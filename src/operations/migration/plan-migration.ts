@@ -10,7 +10,7 @@ import { ledgerIn } from '../project/read-ledger.ts';
 import type { OpenWorkDocument } from '../report/documents.ts';
 import { openWorkJson } from '../report/open-work-json.ts';
 import { mergeTasks, type Task } from '../status/tasks.ts';
-import { type FoundStages, fileStages, findKeyStages, otherStages } from './find-stages.ts';
+import { certificateStages, type FoundStages, fileStages, findKeyStages, objectStages } from './find-stages.ts';
 import type { PlanDraft } from './plan-draft.ts';
 import { PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
@@ -41,7 +41,8 @@ export async function planMigration(
   const found = await findKeyStages(work, leave, saved ?? file);
   const stages = (await saved?.stages(work, found.unplanned)) ?? [
     ...found.stages,
-    ...(await otherStages(work, found)),
+    ...(await objectStages(work, found)),
+    ...(await certificateStages(work)),
     ...(await fileStages(work, found)),
   ];
 
@@ -57,12 +58,14 @@ export async function planMigration(
     }
     const plan = await planned.add(stage, since, hasFiles ? known : undefined);
     stageTasks.add(stage, plan);
+    found.obstacles.notePlan(stage, plan);
     file?.add(stage, plan);
     saved?.planned(plan);
     for (const { source } of plan.items)
       if (source.kind === 'key') found.unplanned.delete(locatorName(source.record.locator));
   }
   planned.dropFinishedData();
+  if (saved === undefined) found.obstacles.endPlans();
 
   // A plan file names the signatures that it lacks by itself.
   const isAsked = ({ kind }: Task): boolean => kind !== 'signatures' || (saved === undefined && planned.hasWork);
@@ -100,7 +103,7 @@ function foreseenBy(
   const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.statuses, given)];
   const isLarger = (task: Task): boolean =>
     ofSurvey.every(({ kind, count }) => kind !== task.kind || count <= task.count);
-  return mergeTasks(ofSurvey, ofPlans.filter(isLarger));
+  return mergeTasks(ofSurvey, [...ofPlans.filter(isLarger), ...found.obstacles.offer]);
 }
 
 /** The plans of all stages, before anybody has confirmed them. */

@@ -2,7 +2,7 @@
 
 import { canReencryptFiles } from '../../device/migration-abilities.ts';
 import { finalSentencesOfAll } from '../../plan/forecast/highlights.ts';
-import { isConverting, STAGES } from '../../playbook/stages.ts';
+import { bringsObjects, isConverting, STAGES } from '../../playbook/stages.ts';
 import type { Plan, PlanHead } from '../../records/plans/model.ts';
 import type { StageDocument } from '../report/documents.ts';
 import type { EarlierPlan } from '../runs/ready-run.ts';
@@ -189,6 +189,29 @@ export class PlannedStages {
       if (cutOver !== undefined && this.statusOf(cutOver).summary.duplicate === summary.total)
         this.#plans.delete(stage);
     }
+  }
+
+  /**
+   * Call this if the check needs none of the objects of these stages. Their blocks then hold up nothing, and become
+   * notes. A key that a plan file has promised, and that is gone, is no object of the check, and stays blocked.
+   */
+  dropNeedlessBlocks(): readonly string[] {
+    const notes: string[] = [];
+    for (const [stage, { status, document }] of this.#plans) {
+      if (!bringsObjects(stage.name) || !isBlocked(status) || status.hasMissing) continue;
+      const { block, skip } = status.summary;
+      const summary = { ...status.summary, block: 0, skip: skip + block };
+      const reasons = [
+        ...document.blocks,
+        ...document.blocked.map(({ examples, reason }) => `${examples[0]}: ${reason}`),
+      ];
+      notes.push(`The check needs nothing that the plan of ${document.playbook} has blocked (${reasons[0]}).`);
+      this.#plans.set(stage, {
+        status: { ...status, summary, isRefused: false },
+        document: { ...document, summary, blocks: [], blocked: [] },
+      });
+    }
+    return notes;
   }
 
   /** Marks the plan of a stage that depends on the result of an earlier one with work. */

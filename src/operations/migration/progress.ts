@@ -4,8 +4,8 @@ import { relative } from 'node:path';
 import type { DeviceSettings } from '../../device/adapter.ts';
 import { listedName } from '../../plan/selection/listed-keys.ts';
 import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
-import { routesBetween } from '../../playbook/shipped.ts';
-import { isConverting, OWN_INPUTS, STAGE_NAMES } from '../../playbook/stages.ts';
+import { type ROUTES, routesBetween } from '../../playbook/shipped.ts';
+import { isConverting, OWN_INPUTS, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
@@ -59,27 +59,11 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const file = await readDevices(options);
   const [from, to] = [namedDevice(file, migration.from), namedDevice(file, migration.to)];
   const mover = routesBetween(from, to).find(({ isGeneral }) => isGeneral)?.name;
-  const work = { caller: { ...caller, trials: new Map() }, migration, options, follow };
-  const given = Object.keys(givenInputs(work));
+  const work = { caller: { ...caller, trials: caller.trials ?? new Map() }, migration, options, follow };
   requireKnownChanges(givenInputs(work));
   requireKnownHash(givenInputs(work));
   await requireKnownOmissions(givenInputs(work));
-  const known = new Set<string>(OWN_INPUTS);
-  const hasOwnInputsOnly = given.every((name) => known.has(name));
-  const stages = STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow);
-  for (const stage of hasOwnInputsOnly && migration.playbooks === undefined ? [] : stages)
-    for (const name of Object.keys((await playbookOf(work, stage, stage === 'move' ? mover : undefined)).inputs))
-      known.add(name);
-  for (const name of given) {
-    const hint =
-      name === 'prefix'
-        ? 'Choose the keys with a list under keys.'
-        : (suggestion(name, known) ?? 'No playbook of this migration has it. Remove it.');
-    if (name === 'prefix' || !known.has(name))
-      throw new KeyferryError('input-invalid', `The migration cannot use the input ${name}; nothing was done.`, {
-        hint,
-      });
-  }
+  await requireUsedInputs(work, routesBetween(from, to));
   // With a plan file, the list is read later, because no change in it may keep an unfinished run from its end.
   const list =
     options.plan === undefined
@@ -99,6 +83,38 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
     .filter((name) => file.devices[name]?.driver === 'simulated');
   const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
   return { ...work, escrowGaps, follow: followRun, from, to, simulated, surveyed: {}, mover, list, ...written };
+}
+
+/** The fields of a migration that take the place of inputs. */
+const INSTEAD_OF_INPUT: ReadonlyMap<string, string> = new Map([
+  ['prefix', 'Choose the keys with a list under keys.'],
+  ['folder', 'Name the folder for the CSRs under requests.'],
+  ['files', 'Name the folder with the new certificates under certificates.'],
+  ['manifest', 'Name the manifest under data or deks.'],
+]);
+
+/** Refuses an input that could have no effect on any key, because no stage between these devices passes it on. */
+async function requireUsedInputs(work: Work, routes: typeof ROUTES): Promise<void> {
+  const { migration } = work;
+  const given = Object.keys(givenInputs(work));
+  const used = new Set<string>(OWN_INPUTS);
+  const firstUnused = (): string | undefined => given.find((name) => name === 'prefix' || !used.has(name));
+  if (firstUnused() === undefined && migration.playbooks === undefined) return;
+  const read = async (stage: StageName, shipped?: string): Promise<void> => {
+    const { inputs } = await playbookOf(work, stage, shipped);
+    for (const name of Object.keys(inputs)) if (name !== STAGES[stage].sets) used.add(name);
+  };
+  const mover = routes.find(({ isGeneral }) => isGeneral)?.name;
+  for (const stage of STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow))
+    await read(stage, stage === 'move' ? mover : undefined);
+  // Some keys move only with a playbook for these two kinds of devices.
+  for (const { name, restoredBy } of firstUnused() === undefined ? [] : routes)
+    if (restoredBy === undefined) await read('move', name);
+  const name = firstUnused();
+  if (name === undefined) return;
+  throw new KeyferryError('input-invalid', `The migration cannot use the input ${name}; nothing was done.`, {
+    hint: INSTEAD_OF_INPUT.get(name) ?? suggestion(name, used) ?? 'No playbook of this migration has it. Remove it.',
+  });
 }
 
 function requireKnownChanges(inputs: Readonly<Record<string, string>>): void {

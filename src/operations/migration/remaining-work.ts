@@ -1,9 +1,6 @@
 /** Turns the objects that the last check of `migrate` still needs into the tasks for which the command waits. */
 
-import { isKind } from '../../device/adapter.ts';
-import { canCopyObjects } from '../../device/migration-abilities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
-import { locatorName } from '../../primitives/keys/key-record.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { unlistedTasks } from '../status/command-tasks.ts';
 import type { Context } from '../status/object-needs.ts';
@@ -51,10 +48,8 @@ export class RemainingWork {
       const version = 'key' in object ? versions.stateOf(object.key) : undefined;
       if (version !== undefined) this.#own.push({ object, obstacle: `${version}-versions` });
       else if (!isListed(object, listed)) this.#others.push(object);
-      else if (object.result.finding !== 'only-here') this.#own.push({ object, obstacle: undefined });
-      else this.#own.push({ object, obstacle: waitsForPlaintext(object) ? 'plaintext' : inputOf(object, stageTasks) });
+      else this.#own.push({ object, obstacle: waitsForPlaintext(object) ? 'plaintext' : undefined });
     }
-    const unexplained = this.#own.flatMap(({ object, obstacle }) => (obstacle === undefined ? object : []));
     this.#work = work;
     this.#planned = [...stageTasks.inputs, ...options];
     this.#lacksOption =
@@ -66,12 +61,15 @@ export class RemainingWork {
         ...unwrittenRequests(work, attempt.dueRequests),
       ],
       escrow: blockedStages(planned),
-      decision: [...missingStages(work, unexplained), ...failedRuns(attempt), ...blockedStages(planned)],
+      decision: [...failedRuns(attempt), ...blockedStages(planned)],
     };
   }
 
   tasksIn(context: Context): readonly Task[] {
-    const objects = this.#own.map(({ object, obstacle }) => ({ ...checkedObject(object, context.ledger), obstacle }));
+    const objects = this.#own.map(({ object, obstacle }) => ({
+      ...checkedObject(object, context.ledger),
+      ...(obstacle && { obstacle }),
+    }));
     const { tasks } = openWorkOf(objects, { ...context, attempt: { lacksOption: this.#lacksOption } });
     return mergeTasks(tasks, [...this.#planned, ...this.#unlisted(context)]).map((task) => ({
       ...task,
@@ -89,9 +87,6 @@ export class RemainingWork {
   }
 }
 
-const inputOf = (object: CheckedObject, stageTasks: StageTasks): TaskKind | undefined =>
-  'key' in object ? stageTasks.inputFor(locatorName(object.key.locator)) : undefined;
-
 /** Returns a function that is true for an object whose stage lacks only `--allow-plaintext`. */
 function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => boolean {
   const exposing = given.allowPlaintext ? [] : exposingStages(planned.statuses);
@@ -103,8 +98,9 @@ function plaintextTest({ planned, given }: Attempt): (object: CheckedObject) => 
     const isWaiting = exposing.includes(plan) && plan.summary.skip === 0 && playbook.over?.kind === 'keys';
     return isWaiting && keyList !== undefined && 'found' in keyList ? [keyList.found] : [];
   });
-  return (object) =>
+  const isExposed = (object: CheckedObject): boolean =>
     lists.some((keys) => isListed(object, keys)) || (copiesData && 'other' in object && object.other.kind === 'data');
+  return (object) => object.result.finding === 'only-here' && isExposed(object);
 }
 
 const waitingMessages = ({ statuses }: PlannedStages): readonly string[] =>
@@ -123,17 +119,6 @@ function unwrittenRequests({ options, requests }: OpenMigration, labels: readonl
   return [`The CSR for ${firstNames(labels, 3)} is missing or outdated. A new plan writes it again.`];
 }
 
-function missingStages({ from, to }: OpenMigration, objects: readonly CheckedObject[]): readonly string[] {
-  const left = objects.filter(({ result }) => result.finding === 'only-here');
-  const jobs: string[] = [];
-  if (left.some((each) => 'key' in each) && !isKind(to, 'key-generator')) jobs.push('replaces keys');
-  if (left.some((each) => 'other' in each) && !canCopyObjects(from, to)) jobs.push('copies other objects');
-  const hasSecretKey = left.some((each) => 'key' in each && each.key.locator.class === 'secret');
-  if (hasSecretKey && isKind(from, 'vault') && isKind(to, 'kms'))
-    jobs.push('moves AES and HMAC keys, so migrate those to an HSM first');
-  return jobs.length === 0 ? [] : [`From ${from.adapter} to ${to.adapter}, no stage ${jobs.join(' or ')}.`];
-}
-
 function failedRuns({ runs }: Attempt): readonly string[] {
   const { run } = runs.findLast(({ counts }) => counts.failed + counts.needsAttention > 0) ?? {};
   if (run === undefined) return [];
@@ -144,5 +129,5 @@ function failedRuns({ runs }: Attempt): readonly string[] {
 
 const blockedStages = ({ statuses }: PlannedStages): readonly string[] =>
   statuses.some(({ summary }) => summary.block > 0)
-    ? ['First correct what the plan has blocked, and then repeat this command.']
+    ? ['If you can correct what the plan has blocked, do that first, and then repeat this command.']
     : [];

@@ -15,14 +15,11 @@ import type { GivenConsents } from './stage-status.ts';
 import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } from './stage-status.ts';
 
 /** Each row has the cause of a block, and the task that asks for the input. */
-const CHOICES = [
+const INPUTS = [
   ['lacks-usage', 'usage'],
   ['lacks-hash', 'hash'],
   ['lacks-domains', 'domains'],
   ['lacks-subject', 'subject'],
-] as const;
-const INPUTS = [
-  ...CHOICES,
   ['lost-certificates', 'lost-certificates'],
   ['lost-restrictions', 'lost-restrictions'],
 ] as const;
@@ -58,28 +55,21 @@ export class StageTasks {
   }
 
   #addBlocked(item: PlanItem): void {
-    const { source, causes = [] } = item;
+    const { source } = item;
     this.#sharedIvs.push(...(causeIn(item, 'shared-iv')?.values ?? []));
-    // No input lifts the refusal of a type.
-    if (source.kind !== 'key' || hasCause(item, 'refused-type')) return;
-    const name = namedKey(source.record);
-    const object = { name, label: shownName(source.record), hasArrived: false };
-    const inputs = INPUTS.filter(([code]) => hasCause(item, code)).map(([code, input]) => {
-      const values = causes.flatMap((cause) => (cause.code === code && cause.values) || []);
-      return { input, values, object };
-    });
-    if (inputs.length > 0) this.#blocked.set(locatorName(name), inputs);
+    const questions = questionsIn(item);
+    if (source.kind !== 'key' || questions.length === 0) return;
+    const object = { name: namedKey(source.record), label: shownName(source.record), hasArrived: false };
+    this.#blocked.set(
+      locatorName(object.name),
+      questions.map((question) => ({ ...question, object })),
+    );
   }
 
   /** Takes the keys out of a foreseen task for which the plans do that task. `certified` has their `listedName`. */
   remainderOf(task: Task, certified: ReadonlySet<string>): readonly Task[] {
     if (task.kind === 'escrow') return without(task, this.#escrowed);
     return task.kind === 'certificates' || task.kind === 'changed-certificates' ? without(task, certified) : [task];
-  }
-
-  /** Returns the input for which the key with this `locatorName` is blocked. */
-  inputFor(name: string): BlockedKey['input'] | undefined {
-    return this.#blocked.get(name)?.[0]?.input;
   }
 
   get inputs(): readonly Task[] {
@@ -100,8 +90,14 @@ function without(task: Task, settled: ReadonlySet<string>): readonly Task[] {
   return count === 0 ? [] : [{ ...task, objects, count, isDue }];
 }
 
-/** True if a plan blocks the item until the operator chooses how its new key is made. */
-export const lacksChoice = (item: PlanItem): boolean => CHOICES.some(([code]) => hasCause(item, code));
+/** Returns the inputs for which a plan blocks the item. No input lifts the refusal of a type. */
+export function questionsIn(item: PlanItem): readonly Omit<BlockedKey, 'object'>[] {
+  const { causes = [] } = item;
+  return INPUTS.filter(([code]) => hasCause(item, code) && !hasCause(item, 'refused-type')).map(([code, input]) => ({
+    input,
+    values: causes.flatMap((cause) => (cause.code === code && cause.values) || []),
+  }));
+}
 
 const isAdopting = ({ action, source }: PlanItem): boolean =>
   action === 'move' && source.kind === 'key' && namedSuccessorIn(source) !== undefined;

@@ -4,6 +4,7 @@ import { keys, quantity } from '../../primitives/encoding/quantities.ts';
 import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { KeyView } from '../../records/ledger/entry.ts';
+import type { Question } from '../../records/plans/causes.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import type { Context } from './object-needs.ts';
 import type { OpenObject } from './open-objects.ts';
@@ -23,7 +24,7 @@ export const sharedIvTasks = (words: readonly string[]): readonly Task[] =>
   words.length === 0 ? [] : [newTask('shared-iv', { count: words.length, values: [...new Set(words)] })];
 
 export interface BlockedKey {
-  readonly input: 'subject' | 'usage' | 'hash' | 'domains' | 'lost-certificates' | 'lost-restrictions';
+  readonly input: Question;
   /** The values of the input that would lift the block. */
   readonly values: readonly string[];
   readonly object: TaskObject;

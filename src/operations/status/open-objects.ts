@@ -16,6 +16,7 @@ import { namedKey } from '../../records/plans/key-list.ts';
 import { awaitsConversion, type FollowedMigration } from './followed-migration.ts';
 import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts';
 import type { TaskKind, TaskObject } from './tasks.ts';
+import { isEditedSince } from './verdicts.ts';
 
 export interface OpenKey {
   readonly view: Pick<KeyView, 'locator' | 'kind' | 'kcv' | 'uses' | 'versionOf' | 'versions'>;
@@ -35,7 +36,7 @@ export interface OpenKey {
 export interface OpenObject extends TaskObject {
   /** Null if only a new check can say whether the object is still needed. */
   readonly objection: Objection | null;
-  /** The task for which the stage of the object has waited, if `migrate` knows that. */
+  /** The task for which the stage of the object waits. */
   readonly obstacle?: TaskKind | undefined;
   /** True if the objection holds up only the destruction, so that the wave of the key can go on. */
   readonly isSettled?: true;
@@ -56,6 +57,12 @@ function otherObject(other: ObjectEntry['object'], objection: Objection): OpenOb
   return { name: nameOfObject({ other }), label: shownObject(other), hasArrived: false, objection };
 }
 
+const questionIn = (objection: Objection | null): TaskKind | undefined =>
+  objection?.cause?.code === 'lacks-input' ? objection.cause.question : undefined;
+
+const needsSuccessor = ({ exportable }: Pick<KeyView, 'exportable'>, objection: Objection | undefined): boolean =>
+  !exportable || objection?.cause?.code === 'needs-successor';
+
 /** For an object that a check has just found to be needed. */
 export function checkedObject(object: ListedObject & { readonly result: CheckResult }, ledger: Ledger): OpenObject {
   const { result } = object;
@@ -63,12 +70,13 @@ export function checkedObject(object: ListedObject & { readonly result: CheckRes
   const { key: view, isCertified, isTrustAnchor = false } = object;
   const entry = ledger.find(view);
   const arrival = entry?.arrival;
-  const isReplaced = arrival === undefined ? !view.exportable : arrival.kind === 'successor';
+  const isReplaced = arrival === undefined ? needsSuccessor(view, result) : arrival.kind === 'successor';
   return {
     name: namedKey(view),
     label: shownName(view),
     hasArrived: arrival !== undefined,
     objection: result,
+    obstacle: questionIn(result),
     key: { view, entry, isReplaced, isCertified, isTrustAnchor },
   };
 }
@@ -152,13 +160,15 @@ function unsettledKey(key: PlacedKey, ledger: Ledger): OpenObject {
 
 function recordedKey(placed: PlacedKey, ledger: Ledger): OpenObject {
   const { entry, arrival } = placed;
-  const isReplaced = arrival === null ? !entry.exportable : arrival === 'replaced';
+  const isReplaced = arrival === null ? needsSuccessor(entry, entry.objection) : arrival === 'replaced';
   const { isCertified, isTrustAnchor = false } = entry;
+  const objection = recordedObjection(placed, ledger);
   return {
     name: namedKey(entry),
     label: shownName(entry),
     hasArrived: arrival !== null,
-    objection: recordedObjection(placed, ledger),
+    objection,
+    obstacle: questionIn(objection),
     key: { view: entry, entry, isReplaced, isCertified, isTrustAnchor },
   };
 }
@@ -177,7 +187,10 @@ const objectionOfLedger = ({ place, arrival }: PlacedKey): Objection | null =>
 function recordedObjection(key: PlacedKey, ledger: Ledger): Objection | null {
   const { entry, place } = key;
   if (ledger.awaitsAdoption(entry)) return objectionOf('unadopted');
-  const { objection } = entry;
+  const { objection, locator } = entry;
+  // Only a new plan can say whether an edit has answered the question of the last one.
+  const check = objection?.cause?.code === 'lacks-input' ? ledger.checks.get(locator.serial) : undefined;
+  if (check !== undefined && isEditedSince(check, ledger)) return objectionOfLedger(key);
   const isCertifiedSince = objection?.finding === 'uncertified' && place !== 'uncertified';
   if (objection !== undefined && !isCertifiedSince) return objection;
   const isStatedSince = !entry.hasAmbiguousName && ledger.trustIn(namedKey(entry)).length > 0;

@@ -42,9 +42,7 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
     }
     const due = waves.get(wave) ?? new Set<TaskKind>();
     waves.set(wave, due);
-    // No other task can help a key that has no route.
-    const isBlocked = object.objection?.blocked !== undefined && !object.hasArrived && !isConsent(object.obstacle);
-    for (const need of isBlocked ? [DECISION] : needsOf(object, context)) {
+    for (const need of needsWithoutRoute(object) ?? needsOf(object, context)) {
       count(object, need);
       if (need.isDue) due.add(need.kind);
     }
@@ -72,7 +70,11 @@ export const byLabel = (one: TaskObject, other: TaskObject): number =>
 
 const DECISION: Need = { kind: 'decision', isDue: true };
 
-const isConsent = (kind: TaskKind | undefined): boolean => kind === 'lost-certificates' || kind === 'lost-restrictions';
+/** No other task can help an object that has no route. Returns undefined for any other object. */
+function needsWithoutRoute({ objection, obstacle, hasArrived }: OpenObject): readonly Need[] | undefined {
+  if (objection?.blocked === undefined || hasArrived) return undefined;
+  return [obstacle === 'successor' ? { kind: obstacle, isDue: true } : DECISION];
+}
 
 const onlyComputesMacs = ({ view: { locator, kind, uses } }: OpenKey): boolean =>
   isHmacKey({ type: locator.type, algorithm: kind }) && !uses.includes('derive');
@@ -93,6 +95,8 @@ class Tally {
   /** Several keys can have one file: the versions of a key, or the keys that have had the name in its row. */
   readonly #paths = new Set<string>();
   readonly #lost = new Set<string>();
+  /** The values of an input that would let the blocked keys through. */
+  readonly #answers = new Set<string>();
   /** Maps each combination of differences to the first key whose new certificate has it. */
   readonly #changed = new Map<string, { readonly label: string; readonly reason: string }>();
   /** The labels of the keys whose successors cannot sign a CSR. */
@@ -128,6 +132,9 @@ class Tally {
     else this.#amounts.file = this.#paths.size;
     const words = kind === 'old-versions' ? consentWordsIn(objection?.cause) : objection?.lost;
     for (const word of words ?? []) this.#lost.add(word);
+    const cause = objection?.cause;
+    if (cause?.code === 'lacks-input' && cause.question === kind)
+      for (const each of cause.values) this.#answers.add(each);
     if (objection?.changed === undefined) return;
     const names = objection.changed.join(',');
     const first = this.#changed.get(names);
@@ -164,7 +171,7 @@ class Tally {
       count: this.#count,
       objects: this.#objects,
       amounts: this.#amounts,
-      values: kind === 'uses' || kind === 'old-versions' ? [...this.#lost] : [],
+      values: kind === 'uses' || kind === 'old-versions' ? [...this.#lost] : [...this.#answers],
       remarks,
       ...(kind === 'changed-certificates' && this.#changes()),
     });

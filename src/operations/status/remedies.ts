@@ -80,6 +80,13 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
           comment: 'if they need no certificate',
         },
       ];
+    case 'successor':
+      return task.values.map((name) => ({
+        section: 'inputs',
+        name,
+        value: name === 'type' ? 'aes-256' : 'true',
+        isChoice: true,
+      }));
     case 'usage':
       return task.values.map((value) => ({ section: 'inputs', name: 'usage', value, isChoice: true }));
     case 'hash':

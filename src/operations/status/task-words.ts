@@ -63,6 +63,8 @@ type Words = (task: Task, migration: FollowedMigration) => string;
 const WORDS: Readonly<Record<TaskKind, Words>> = {
   'way-back': ({ values }) => returnAdvice(values),
   'escrow-device': escrowDevice,
+  successor: (task, migration) =>
+    `"${migration.to.name}" cannot take ${which(task, 'exportable key')}, but can generate successors, which have new material. Allow that with ${task.values.map((name) => (name === 'type' ? 'the input "type"' : name)).join(' and ')}, or give ${them(task)} a row in ${leaveList(migration)}.`,
   subject: (task) =>
     `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate, or set without_csr.`,
   usage: (task) =>

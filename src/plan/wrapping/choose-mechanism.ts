@@ -103,6 +103,7 @@ export class Ladder {
         return refusals.size < rungs.length && (!this.#hasTrials || blocks.some(isOfMechanism));
       },
       reasons: () => this.#reasons(key, refusals),
+      isHopeless: () => refusals.size === rungs.length && [...refusals.values()].every(rulesOutMechanism),
     };
   }
 
@@ -155,9 +156,14 @@ export interface Climb {
   stepDown(blocks: readonly Finding[]): boolean;
   /** Says why the key is blocked, after the last step down. */
   reasons(): readonly string[];
+  /** True if no mechanism is left that a consent or another name could make work. */
+  isHopeless(): boolean;
 }
 
 const isOfMechanism = ({ fact }: Finding): boolean => fact !== undefined;
+
+export const rulesOutMechanism = (blocks: readonly Finding[]): boolean =>
+  blocks.some((finding) => isOfMechanism(finding) && finding.cause === undefined);
 
 /** Blocks a key whose trial was refused. A weak mechanism also needs consent, and gets a note with its cost. */
 export function trialFinding(trial: Trial, scope: Scope, context: Trying): Finding | null {

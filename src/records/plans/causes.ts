@@ -7,7 +7,12 @@ import type { Step } from '../../playbook/model.ts';
 
 /** The cause for which a plan blocks or skips an item. */
 export interface ItemCause {
-  readonly code: NonNullable<Finding['cause']> | keyof typeof SKIP_REASONS | 'work-left-out' | 'name-taken';
+  readonly code:
+    | NonNullable<Finding['cause']>
+    | keyof typeof SKIP_REASONS
+    | 'work-left-out'
+    | 'name-taken'
+    | 'refused-kind';
   /** The values that would settle the cause; see `Finding.values`. */
   readonly values?: readonly string[] | undefined;
 }
@@ -72,11 +77,19 @@ export const DATA_REASONS = {
     'it was rotated after it was replaced, so an application may still sign with it; when all have changed to the successor, run keyferry migrate --cut-over',
 } as const;
 
+/** The names of the tasks that ask for an input. */
+export type Question =
+  'successor' | 'subject' | 'usage' | 'hash' | 'domains' | 'lost-certificates' | 'lost-restrictions';
+
 /** The cause behind a finding of the gate, where the finding alone does not tell the task. */
 export type KeyCause =
   | { readonly code: keyof typeof DATA_REASONS }
   /** The name in a statement about trust fits several keys, or the statement was about other keys. */
   | { readonly code: 'void-trust' }
+  /** The key is exportable, but the new device cannot take it, so `migrate` will replace it. */
+  | { readonly code: 'needs-successor' }
+  /** The plan blocks the key until the migration has an input. `values` would answer the question. */
+  | { readonly code: 'lacks-input'; readonly question: Question; readonly values: readonly string[] }
   /** These words of `allow_lost` give up the old versions of converted files. */
   | { readonly code: 'old-versions'; readonly words: readonly string[] }
   /** The copy expires at this time, in ISO 8601. */

@@ -6,7 +6,7 @@
 
 import { blockMechanism, type Finding, type Violation } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
-import { block, done } from '../../../device/kit/action.ts';
+import { blockKind, done } from '../../../device/kit/action.ts';
 import { artifact, attributes, id, key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
 import { losesHmacType } from '../../../primitives/keys/allowed-losses.ts';
@@ -139,7 +139,7 @@ export async function unwrapBlocks(
 ): Promise<readonly Finding[]> {
   const { like, mechanism = args['wrapped-key']?.mechanism } = args;
   const noEc = like?.locator.type === 'ec' ? missingEc(token) : null;
-  if (noEc !== null) return [block(noEc)];
+  if (noEc !== null) return [blockKind(noEc)];
   const wrap = mechanism === undefined ? undefined : mechanismOn(token, 'unwrap', mechanism, like);
   if (mechanism !== undefined && wrap === undefined) return [blockMechanism(missing(token, mechanism))];
   const isToTest = wrap !== undefined && wrap.kind !== 'fallback' && like?.isTried !== true;
@@ -148,14 +148,14 @@ export async function unwrapBlocks(
   const record = like?.record;
   const curve = like?.locator.class === 'private' ? record?.curve : undefined;
   if (like?.locator.type !== 'other')
-    return curve !== undefined && (await lacksCurve(token, curve)) ? [block(missingCurve(token, curve))] : [];
+    return curve !== undefined && (await lacksCurve(token, curve)) ? [blockKind(missingCurve(token, curve))] : [];
   const unmovable = whyUnmovable(record?.algorithm);
   // The source may have said already what is wrong with the key.
-  if (unmovable !== null) return record?.exportable === false ? [] : [block(unmovable)];
+  if (unmovable !== null) return record?.exportable === false ? [] : [blockKind(unmovable)];
   const isUsable = token.mechanisms.has(mechanismOfAlgorithm(record?.algorithm) ?? -1);
   if (!isUsable && curve === 'Ed25519' && token.profile.hasOwnEd25519 === true)
-    return [block(`${ownEd25519(token)}; choose another device, or list the key under "leave"`)];
-  if (!isUsable) return [block(`${token.name} does not support ${record?.algorithm} keys`)];
+    return [blockKind(`${ownEd25519(token)}; choose another device, or list the key under "leave"`)];
+  if (!isUsable) return [blockKind(`${token.name} does not support ${record?.algorithm} keys`)];
   const unable = isToTest && record?.exportable ? await curveRefusal(token, wrap, record.algorithm) : null;
   return unable === null ? [] : [blockMechanism(unable)];
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Finding } from '../../../device/adapter.ts';
-import { block, note } from '../../../device/kit/action.ts';
+import { block, blockKind, note } from '../../../device/kit/action.ts';
 import { type Difference, keyDifference } from '../../../primitives/keys/differences.ts';
 import { type Fingerprint, PROBE_MESSAGE } from '../../../primitives/keys/fingerprint.ts';
 import { idleUses } from '../../../primitives/keys/idle-uses.ts';
@@ -151,7 +151,7 @@ async function testLength(token: Token, kind: TrialKind): Promise<readonly Findi
     () => test(isRsa ? 2048 : 256),
   );
   if (refusal === null) return untested;
-  return [block(`${token.name} does not take ${keys}; replace the key with one of another length`)];
+  return [blockKind(`${token.name} does not take ${keys}; replace the key with one of another length`)];
 }
 
 const HMAC = { type: CKM.SHA256_HMAC };

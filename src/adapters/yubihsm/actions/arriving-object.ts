@@ -3,7 +3,7 @@
  * key and the playbook. Each of them may be missing.
  */
 
-import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { REFUSED_KIND, RefusedArgument } from '../../../device/kit/action.ts';
 import { type KeyRef, keyAttributes, labelHex } from '../../../primitives/keys/key-record.ts';
 import { CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
@@ -58,7 +58,7 @@ function objectTypeFor({ class: keyClass, type }: KeyRef['locator']): number {
   if (keyClass === 'secret' && type === 'aes') return OBJECT_TYPE['symmetric-key'];
   if (keyClass === 'private' && type !== 'des3') return OBJECT_TYPE['asymmetric-key'];
   const others = 'a YubiHSM makes AES, RSA and EC keys of wrapped key material, and no others';
-  throw new KeyferryError('argument-invalid', `A ${type} key cannot arrive: ${others}.`);
+  throw new RefusedArgument(`A ${type} key cannot arrive: ${others}.`, REFUSED_KIND);
 }
 
 /**
@@ -72,7 +72,7 @@ function algorithmFor({ like, 'wrapped-key': wrapped }: ArrivingArguments): numb
   if (curve !== undefined) {
     const named = algorithmOfCurve(curve);
     if (named !== undefined) return named;
-    throw new KeyferryError('argument-invalid', `A YubiHSM has no keys on ${curve}.`);
+    throw new RefusedArgument(`A YubiHSM has no keys on ${curve}.`, REFUSED_KIND);
   }
   if (type === 'ec') return unnamedCurve(bits);
   if (bits === 0) return null;
@@ -82,7 +82,7 @@ function algorithmFor({ like, 'wrapped-key': wrapped }: ArrivingArguments): numb
   const algorithm = table[bits];
   if (algorithm !== undefined) return algorithm;
   const lengths = Object.keys(table).join(', ');
-  throw new KeyferryError('argument-invalid', `A YubiHSM has no ${type} key of ${bits} bits, only ${lengths}.`);
+  throw new RefusedArgument(`A YubiHSM has no ${type} key of ${bits} bits, only ${lengths}.`, REFUSED_KIND);
 }
 
 /** Returns null for 256 bits, because the curve may be P-256 or secp256k1. */

@@ -5,7 +5,7 @@
 
 import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
-import { block, done, note } from '../../../device/kit/action.ts';
+import { block, blockKind, done, note } from '../../../device/kit/action.ts';
 import { key, mechanism } from '../../../device/kit/arguments.ts';
 import { type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
 import { metaTargetOf } from '../../../primitives/keys/meta-object.ts';
@@ -106,7 +106,9 @@ async function preview(hsm: YubiHsm, args: Partial<Keys>, name: string | undefin
   const wrappingKey = args['wrapping-key'];
   const wrapping = wrappingKey === undefined ? null : (await locate(hsm, wrappingKey)).info;
   const payload = await locate(hsm, args.key);
-  const blocks = refusals(hsm, payload, wrapping, route).map(({ reason }) => block(reason));
+  const blocks = refusals(hsm, payload, wrapping, route).map(({ code, reason }) =>
+    code === 'capability-missing' ? blockKind(reason) : block(reason),
+  );
   if (blocks.length === 0 && wrapping === null) blocks.push(...(await delegationBlocks(hsm, payload.info, route)));
   return blocks.length > 0 || route.carries === 'key' ? blocks : lostNameNotes(payload);
 }

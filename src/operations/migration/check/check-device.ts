@@ -25,7 +25,7 @@ import { capitalised, firstNames } from '../../../primitives/encoding/wording.ts
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../../primitives/keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../../primitives/keys/fingerprint.ts';
-import { type KeyRecord, locatorName, shownName } from '../../../primitives/keys/key-record.ts';
+import { type KeyRecord, shownName } from '../../../primitives/keys/key-record.ts';
 import { metaTargetOf, UNUSED_META_OBJECT } from '../../../primitives/keys/meta-object.ts';
 import { renameNotes } from '../../../records/identity/rename-notes.ts';
 import { contentOfKey } from '../../../records/ledger/content-seals.ts';
@@ -60,8 +60,6 @@ export interface CheckOptions {
   /** The state directory, which remembers the content that each decision is about. */
   readonly home: string;
   readonly consent?: Consent;
-  /** The keys that the plan of `migrate` has just blocked; see blocked-keys.ts. Absent: those of the last check. */
-  readonly blocked?: ReadonlyMap<string, string> | undefined;
   /** The label or id of the objects whose needs and proofs are kept. */
   readonly explain?: string | undefined;
   /** `total` is null while the keys are read. */
@@ -387,25 +385,13 @@ class Check {
     const contents = (salt: string) => [contentOfKey(key, salt)];
     const mayBe = ledger.names.hintedName(record.locator);
     const found = mayBe === undefined ? result : { ...result, copy: undefined, mayBe: { ...mayBe, fingerprint: null } };
-    const decided = await this.#decided(this.#withBlock(found, record), {
+    const decided = await this.#decided(found, {
       object: namedKey(record),
       earlier,
       isEarlierAboutOther,
       contents,
     });
     return entry && hasRemovedStatement(entry) ? { ...decided, removedStatement: entry.unused?.by.run } : decided;
-  }
-
-  /** The gate sees only that the key has no copy, and a plan knows why. */
-  #withBlock(result: CheckResult, record: KeyRecord): CheckResult {
-    if (result.finding !== 'only-here') return result;
-    if (metaTargetOf(record.locator) !== undefined) return { ...result, reason: `it ${UNUSED_META_OBJECT}` };
-    const { ledger, blocked: planned } = this.#options;
-    const blocked =
-      planned === undefined ? ledger.find(record)?.objection?.blocked : planned.get(locatorName(record.locator));
-    return blocked === undefined
-      ? result
-      : { ...result, blocked, reason: `${result.reason}; the last plan has blocked it: ${blocked}` };
   }
 
   async judgeObject(
@@ -469,7 +455,8 @@ class Check {
     const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
     const { finding, lost, unshared, file, changed, cause, answers, isBlocked } = verdict;
     if (this.named.has(record)) this.#answers.set(record, answers);
-    const reason = onlyCopy(verdict.reason);
+    const isMeta = finding === 'only-here' && metaTargetOf(record.locator) !== undefined;
+    const reason = onlyCopy(isMeta ? `it ${UNUSED_META_OBJECT}` : verdict.reason);
     if (answers.name?.state === 'open' && finding === answers.name.finding) return { finding, reason };
     const copy = this.#keptCopy(verdict);
     const result = {

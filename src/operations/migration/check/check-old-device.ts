@@ -2,7 +2,6 @@
 
 import type { BoundDevice } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
-import { isConstantSerial, isOneDevice, WAY_TO_TWO_DEVICES } from '../../../device/serial-numbers.ts';
 import { readMigration, refuseTrustInput } from '../../../playbook/migration-file.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../../primitives/errors/or-error.ts';
@@ -26,13 +25,16 @@ import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devic
 import { withEscrows } from '../../devices/open-escrows.ts';
 import { withReaders } from '../../devices/open-readers.ts';
 import { withDevicesBySerial } from '../../devices/result-devices.ts';
+import { requireOtherDevices } from '../../devices/swapped-devices.ts';
 import { readDevices } from '../../project/read-devices.ts';
 import { ledgerIn } from '../../project/read-ledger.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
+import type { ObstacleOf } from '../obstacles.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from './check-device.ts';
 import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from './check-report.ts';
 import { forgottenRetirementNotes, forgottenUsesNotes, wayBackNotes, weakSuccessorNotes } from './switch-off-notes.ts';
 import { unmatchedTrustNotes } from './unmatched-trust.ts';
+import { withObstacles } from './with-obstacles.ts';
 
 export interface CheckResult {
   readonly report: CheckReport;
@@ -51,7 +53,8 @@ interface Names {
 }
 
 type CheckOptions = SessionOptions & {
-  readonly blocked?: ReadonlyMap<string, string>;
+  /** The answers that the plans of `migrate` have just given. `read` asks the devices. Default: the recorded ones. */
+  readonly obstacleOf?: ObstacleOf | 'read';
   readonly leave?: string | undefined;
   readonly explain?: string | undefined;
   /** The name of a computer that is gone. Its objections end with this check. */
@@ -96,7 +99,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const isWithdrawn = migration !== undefined && ledger.checks.get(old.description.serial)?.hasLeaveOfMigration;
     const display = await caller.showReading('keys');
     const openFolders = folderOpener({ caller, known: file.devices, open });
-    const own = await checkDevice({
+    const judged = await checkDevice({
       openFolders,
       old,
       others,
@@ -109,13 +112,22 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       home: options.home,
       consent: consentIn(options.input),
       explain: options.explain,
-      blocked: options.blocked,
       onProgress: display.show,
     }).finally(display.stop);
+    // The routes need the devices for themselves.
+    const { close } = opened;
+    opened = { ...opened, close: async () => undefined };
+    await close();
+    const isOfMigration = migration?.choices !== undefined && names.others.join() === migration.choices.to;
+    const own = await withObstacles(caller, judged, {
+      ...options,
+      ledger,
+      file: isOfMigration ? migration.file : undefined,
+    });
     if (migration !== undefined) refuseEmptyStandIn(own, ledger.formerSerials(old, others), ledger);
     const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
-    const isOfMigration = list !== undefined && options.leave === undefined;
-    const head = isOfMigration ? { ...checked.head, hasLeaveOfMigration: true as const } : checked.head;
+    const hasLeaveOfMigration = list !== undefined && options.leave === undefined;
+    const head = hasLeaveOfMigration ? { ...checked.head, hasLeaveOfMigration } : checked.head;
     // This check would replace the record that it does not understand, or a check that has understood it.
     const keys = checked.objects.flatMap((object) => ('key' in object ? object.key : []));
     if (ledger.unknownRecords.length === 0) await replaceListing(options.home, head, { keys, lines: checked.objects });
@@ -232,32 +244,6 @@ function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: Ses
     throw new KeyferryError('input-invalid', `allow_lost has no use or restriction ${unknown}; nothing was done.`, {
       hint: suggestion(unknown, LOSS_NAMES) ?? `Choose among: ${LOSS_NAMES.join(', ')}, user:NAME`,
     });
-}
-
-/** Two names in the devices file can stand for one token. */
-export function requireOtherDevices(
-  old: BoundDevice,
-  others: readonly BoundDevice[],
-  verb: 'checked' | 'done' = 'checked',
-): void {
-  const same = others.find(({ description }) => isOneDevice(description.serial, old.description.serial));
-  if (same === undefined) return;
-  if (same.settings.name !== old.settings.name && isConstantSerial(old.description.serial))
-    throw new KeyferryError(
-      'usage',
-      `${old.settings.name} and ${same.settings.name} show the same serial number, and nothing proves that they are two devices, so nothing was ${verb}.`,
-      { hint: `${WAY_TO_TWO_DEVICES}.` },
-    );
-  throw new KeyferryError(
-    'usage',
-    `${old.settings.name} and ${same.settings.name} are the same device, so nothing was ${verb}.`,
-    {
-      hint:
-        verb === 'done'
-          ? 'Correct the token of one of them in the devices file.'
-          : 'Name the old device first, and then the devices that have its keys now.',
-    },
-  );
 }
 
 /** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */

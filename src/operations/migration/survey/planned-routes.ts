@@ -41,11 +41,13 @@ export class PlannedRoutes {
       if (!this.#isOpen(name) && !isBehindNamesake) continue;
       const hasWay = action === 'duplicate' || (action === 'move' && obstacle === undefined);
       if (!hasWay && this.#routes.get(name)?.needsName) continue;
+      const earlier = this.#routes.get(name);
+      const refused = earlier === undefined || earlier.refused ? refusalIn({ causes }) : undefined;
       if (action === 'duplicate') this.#routes.set(name, there);
+      else if (refused !== undefined)
+        this.#routes.set(name, earlier ?? { route: 'decide', reason: reason?.replace(/\.$/, '') ?? '', refused });
       else if (hasCause({ causes }, 'name-taken') && obstacle === undefined)
         this.#routes.set(name, { route: 'decide', reason: reason ?? '', needsName: true });
-      else if (hasCause({ causes }, 'refused-type') && obstacle === undefined)
-        this.#routes.set(name, { route: 'decide', reason: reason ?? '', refusesType: true });
       else if (action !== 'move' || obstacle !== undefined)
         this.#routes.set(name, { route: 'decide', reason: obstacle ?? reason ?? `cannot move to ${to}` });
       else this.#routes.set(name, source.record.class === 'private' ? movePair : move);
@@ -88,6 +90,11 @@ export class PlannedRoutes {
     const route = this.#routes.get(name)?.route;
     return route === undefined || route === 'decide';
   }
+}
+
+function refusalIn(item: Parameters<typeof hasCause>[0]): Choice['refused'] {
+  if (hasCause(item, 'refused-type')) return 'type';
+  return hasCause(item, 'refused-kind') ? 'kind' : undefined;
 }
 
 /**

@@ -20,8 +20,8 @@ export interface Choice {
   readonly to?: string;
   /** The name of the playbook that moves or replaces the key, or the vendor's command that copies it. */
   readonly by?: string;
-  /** True if the destination takes no key of this type. */
-  readonly refusesType?: true;
+  /** Set if no playbook can move a key of this kind. type: the destination itself says that it needs a successor. */
+  readonly refused?: 'type' | 'kind';
   /** True if the key could move under another name. */
   readonly needsName?: true;
 }

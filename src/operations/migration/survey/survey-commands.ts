@@ -76,6 +76,7 @@ async function commandFor(
     return role === name ? [] : [`--device ${quoted(`${role}=${name}`)}`];
   });
   const inputs = Object.entries(playbook.inputs).flatMap(([name, spec]) => {
+    if (name === 'also_extractable' && keys.some((key) => key.by === by && key.refusal)) return `-i ${name}=true`;
     const value = name === 'prefix' ? prefixFor(labels, spec, isMixed) : valueFor(name, spec);
     return value === undefined ? [] : [`-i ${quoted(`${name}=${value}`)}`];
   });

@@ -58,6 +58,7 @@ import { PlannedRoutes } from './planned-routes.ts';
 import {
   byName,
   type Destination,
+  type Refusal,
   replacingStage,
   type Successor,
   type SurveyedKey,
@@ -122,7 +123,7 @@ export async function surveyDevice(
       });
       await caller.notice(workingAgainNote(name, working));
     }
-    for (const [index, key] of keys.entries()) keys[index] = withTypeRefusal(key, routes, ledger);
+    const refused = new Map(keys.flatMap((key) => refusalOf(key, routes, ledger)));
     const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];
     for (const [target, found] of routes) {
@@ -132,12 +133,15 @@ export async function surveyDevice(
         name: target.settings.name,
         cloning: cloning ?? null,
         lacksReencryption: !canReencryptFiles(source.settings, target.settings),
-        successors: await successorsOn(source, target, { keys, certificates, ledger }),
+        successors: await successorsOn(source, target, { keys, certificates, ledger }, refused),
         ...found,
       });
     }
     const tested = targets.length === 0 ? await withWrapRefusals(source, keys) : keys;
-    const surveyed = surveyKeys({ keys: tested, destinations, certificates, ledger, now: new Date() });
+    const refusals = new Map(
+      [...refused].map(([key, refusal]) => [key, { ...refusal, successor: successorIn(destinations, key) }]),
+    );
+    const surveyed = surveyKeys({ keys: tested, destinations, certificates, refusals, ledger, now: new Date() });
     const replaced = surveyed
       .filter((key) => awaitsSuccessor(key, ledger))
       .sort(byName)
@@ -155,29 +159,33 @@ export async function surveyDevice(
   }
 }
 
-/** A cipher key whose type no destination takes needs a successor, as if it were non-exportable. */
-function withTypeRefusal(
+/** Returns an entry for an exportable key that no destination takes, and that has no copy from an earlier run. */
+function refusalOf(
   key: KeyRecord,
   routes: ReadonlyMap<BoundDevice, Pick<Destination, 'planned'>>,
   ledger: Ledger,
-): KeyRecord {
-  if (!key.exportable || key.type !== 'des3' || key.attributes.decrypt !== true) return key;
-  const arrival = ledger.find(key)?.arrival;
-  // Once the successor exists, a plan stops at its name, and no longer tries the type.
-  const choices = [...routes].map(([{ settings, description }, { planned }]) =>
-    arrival?.kind === 'successor' && arrival.locator.serial === description.serial
-      ? { reason: `has an AES successor on ${settings.name}`, refusesType: true }
-      : planned.of(key),
-  );
-  const [first] = choices;
-  if (first === undefined || !choices.every((choice) => choice?.refusesType)) return key;
-  return { ...key, exportable: false, reason: first.reason, hasRefusedType: true };
+): readonly (readonly [KeyRecord, Refusal])[] {
+  const arrival = key.exportable ? ledger.find(key)?.arrival : undefined;
+  if (!key.exportable || (arrival !== undefined && arrival.kind !== 'successor')) return [];
+  const refusals = [...routes].map(([{ description }, { planned }]) => {
+    const { route, reason = '', refused } = planned.of(key) ?? {};
+    // Once the successor exists, a plan may stop at its name, and no longer try the kind of the key.
+    const isReplaced = route === 'decide' && arrival?.locator.serial === description.serial;
+    return isReplaced || refused ? { reason, needsConsent: !isReplaced && refused === 'kind' } : undefined;
+  });
+  const [first] = refusals;
+  return first === undefined || refusals.includes(undefined) ? [] : [[key, first]];
 }
 
-const awaitsSuccessor = ({ record, route }: SurveyedKey, ledger: Ledger): boolean =>
+function successorIn(destinations: readonly Destination[], { locator }: KeyRecord): Refusal['successor'] {
+  const all = destinations.flatMap(({ successors }) => successors.get(locatorName(locator)) ?? []);
+  return all.map((each) => (each.state === 'impossible' ? each.unless : 'possible')).find(Boolean);
+}
+
+const awaitsSuccessor = ({ record, route, refusal }: SurveyedKey, ledger: Ledger): boolean =>
   route !== 'nothing' &&
   record.versionOf === undefined &&
-  replacingStage(record) === 'replace-pairs' &&
+  replacingStage(record, refusal?.successor !== undefined) === 'replace-pairs' &&
   ledger.find(record)?.arrival === undefined;
 
 /**
@@ -281,11 +289,12 @@ const GENERATIONS = [
   ['generate-successor-pair', 'replace-pairs'],
 ] as const;
 
-/** Asks the device `target` about a successor for each non-exportable key. */
+/** Asks the device `target` about a successor for each key that cannot move. */
 async function successorsOn(
   source: BoundDevice,
   target: BoundDevice,
   { keys, certificates, ledger }: Required<Pick<SurveyRequest, 'keys' | 'certificates' | 'ledger'>>,
+  refused: ReadonlyMap<KeyRecord, unknown>,
 ): Promise<Destination['successors']> {
   const successors = new Map<string, Successor>();
   if (!is(source, 'key-store') || !is(target, 'key-generator')) return successors;
@@ -297,13 +306,14 @@ async function successorsOn(
     if (findings.some(({ level, isNameTaken }) => level === 'duplicate' || isNameTaken))
       return (await gate.findCopy(source.role, old)) === null ? { state: 'taken', by } : { state: 'copied' };
     const refusal = findings.find(({ level }) => level === 'block');
-    return refusal === undefined ? { state: 'possible', by } : { state: 'impossible', reason: refusal.reason };
+    if (refusal === undefined) return { state: 'possible', by };
+    return { state: 'impossible', reason: refusal.reason, unless: refusal.cause && 'possible' };
   };
   for (const [action, stage] of GENERATIONS) {
     const by = STAGES[stage].playbook;
     const staying = keys.filter(
       (key) =>
-        replacingStage(key) === stage &&
+        replacingStage(key, refused.has(key)) === stage &&
         key.versionOf === undefined &&
         (key.type !== 'other' || key.algorithm !== undefined),
     );
@@ -314,7 +324,9 @@ async function successorsOn(
     });
     const answers = await target.device.preview(action, calls, null);
     await inParallel(staying.entries(), keysAtOnce([target]), async ([index, old]) => {
-      successors.set(locatorName(old.locator), await stateOf(old, answers[index] ?? [], by).catch(unreadable));
+      const state = await stateOf(old, answers[index] ?? [], by).catch(unreadable);
+      const needsType = refused.has(old) && state.state === 'impossible' && (await takesAes(target, calls[index]));
+      successors.set(locatorName(old.locator), needsType ? { ...state, unless: 'of-other-type' } : state);
     });
   }
   const oldest = new Map(
@@ -325,6 +337,13 @@ async function successorsOn(
     if (shared !== undefined) successors.set(locatorName(locator), shared);
   }
   return successors;
+}
+
+/** A device that takes no key of some type or length may still generate an AES-256 successor for it. */
+async function takesAes({ device }: BoundDevice, call: { readonly like: KeyRef } | undefined): Promise<boolean> {
+  if (call?.like.locator.type !== 'aes' && call?.like.locator.type !== 'des3') return false;
+  const [findings = []] = await device.preview('generate-successor', [{ ...call, type: 'aes-256' }], null);
+  return findings.every(({ level, cause, isNameTaken }) => level !== 'block' || cause !== undefined || isNameTaken);
 }
 
 const unreadable = (error: unknown): Successor => ({ state: 'impossible', reason: failureOfKey(error) });

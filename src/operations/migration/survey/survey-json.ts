@@ -17,7 +17,7 @@ export function* surveyJson(survey: DeviceSurvey): Iterable<string> {
     ...(notes.length > 0 && { notes }),
   };
   yield `${JSON.stringify(head).slice(0, -1)},"keys":[`;
-  for (const [index, { record, to = null, by = null, ...verdict }] of keys.entries()) {
+  for (const [index, { record, refusal: _refusal, to = null, by = null, ...verdict }] of keys.entries()) {
     yield JSON.stringify({ ...keyJson(record), ...verdict, to, by }) + (index === keys.length - 1 ? '' : ',');
   }
   yield ']}';

@@ -11,7 +11,7 @@ import { type KeyRecord, shownLabel, shownName } from '../../../primitives/keys/
 import { countsAsKey } from '../../../primitives/keys/key-total.ts';
 import { readLeaveList } from '../../../records/ledger/leave-list.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
-import type { Caller, SessionOptions } from '../../caller.ts';
+import { type Caller, type SessionOptions, withDevicePool } from '../../caller.ts';
 import { byName } from './survey.ts';
 import { type DeviceSurvey, surveyDevice, surveyNotes } from './survey-device.ts';
 
@@ -22,12 +22,26 @@ export interface RemarkedSurvey extends DeviceSurvey {
 
 const NAMED = 5;
 
+/** For the devices of a migration, the keys have the routes that `migrate` would choose. */
+export function surveyWithRoutes(
+  caller: Caller,
+  name: string,
+  options: Parameters<typeof surveyDevice>[2],
+): Promise<DeviceSurvey> {
+  const { migrationFile: file } = options;
+  if (file === undefined || options.to.length !== 1) return surveyDevice(caller, name, options);
+  return withDevicePool({ ...caller, trials: new Map() }, {}, async (pooled) => {
+    const survey = await surveyDevice(pooled, name, options);
+    return await (await import('../read-routes.ts')).withRoutes(pooled, options, file, survey);
+  });
+}
+
 export async function surveyWithRemarks(
   caller: Caller,
   name: string,
   options: SessionOptions & { readonly to: readonly string[] },
 ): Promise<RemarkedSurvey> {
-  const survey = await surveyDevice(caller, name, { ...options, withObjects: true });
+  const survey = await surveyWithRoutes(caller, name, { ...options, withObjects: true });
   const keys = survey.keys.map(({ record }) => record).filter(countsAsKey);
   const unlisted = await unlistedKeys(name, { keys, names: survey.names }, options.migrationFile).catch(
     (error: unknown) => {

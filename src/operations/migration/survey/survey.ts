@@ -20,17 +20,28 @@ export interface SurveyedKey extends Choice {
   readonly record: KeyRecord;
   /** Weak or outdated properties of the key or its certificates. */
   readonly concerns: readonly string[];
+  readonly refusal?: Refusal;
+}
+
+/** Says why no destination can take an exportable key, and what follows from that. */
+export interface Refusal {
+  readonly reason: string;
+  /** False if the key has its successor already, or if the destination itself says that it needs one. */
+  readonly needsConsent: boolean;
+  /** Set if a destination can generate a successor, at least with further inputs. of-other-type: only as AES-256. */
+  readonly successor?: 'possible' | 'of-other-type' | undefined;
 }
 
 /**
- * possible: the playbook `by` would generate a successor. impossible: it would not, for this reason. there: the device
- * has the successor. uncertified: it has the successor, but not its certificate, which the playbook `by` stores.
+ * possible: the playbook `by` would generate a successor. impossible: it would not, for this reason, `unless` it
+ * gets further inputs. there: the device has the successor.
+ * uncertified: it has the successor, but not its certificate, which the playbook `by` stores.
  * certified-elsewhere: it has the successor, and stores no certificates. taken: another key has the name of the
  * successor, and `by` needs a new name or adopts that key. copied: the key with that name is a copy of the old key.
  */
 export type Successor =
   | { readonly state: 'possible' | 'taken' | 'uncertified'; readonly by: ShippedName }
-  | { readonly state: 'impossible'; readonly reason: string }
+  | { readonly state: 'impossible'; readonly reason: string; readonly unless?: Refusal['successor'] }
   | { readonly state: 'there' | 'certified-elsewhere' | 'copied' };
 
 /** A device that keys may go to. */
@@ -39,8 +50,8 @@ export interface Destination {
   /** How the vendor's tools copy keys from the surveyed device to this one. Null if they cannot. */
   readonly cloning: NonNullable<AdapterSpec['cloning']> | null;
   /**
-   * Maps the `locatorName` of a non-exportable key of the surveyed device to its successor on this device. Keys that no
-   * playbook replaces are missing.
+   * Maps the `locatorName` of a key that cannot move to its successor on this device. Keys that no playbook replaces
+   * are missing.
    */
   readonly successors: ReadonlyMap<string, Successor>;
   /** Keeps what the plans of all playbooks that move keys to this device say about each key. */
@@ -56,34 +67,25 @@ export interface SurveyRequest {
   readonly destinations: readonly Destination[];
   /** Maps the `locatorName` of a private key to its certificates (PEM). */
   readonly certificates: ReadonlyMap<string, readonly string[]>;
+  readonly refusals?: ReadonlyMap<KeyRecord, Refusal>;
   /** The results of earlier runs. Default: nothing. */
   readonly ledger?: Ledger;
   readonly now: Date;
 }
 
-/** Returns the stage that gives the key a successor, or undefined if it is exportable or has no use that needs one. */
-export function replacingStage({
-  locator,
-  class: keyClass,
-  attributes,
-  exportable,
-  isLogin,
-  hasRefusedType,
-  versions,
-  versionOf,
-}: KeyRecord): 'replace' | 'replace-pairs' | undefined {
-  const { extractable, sign, decrypt, unwrap, derive } = attributes;
+/**
+ * Returns the stage that gives the key a successor, or undefined if it can move or has no use that needs one.
+ * `isRefused`: the key is exportable, but the new device cannot take it.
+ */
+export function replacingStage(record: KeyRecord, isRefused = false): 'replace' | 'replace-pairs' | undefined {
+  const { locator, class: keyClass, exportable, isLogin, hasRefusedType, versions, versionOf } = record;
+  const { extractable, sign, decrypt, unwrap, derive } = record.attributes;
   // A device can forbid the export of private keys that are marked as extractable.
   // A hidden version moves once it is shown.
   const isHeldByDevice = keyClass === 'private' && versions === undefined && versionOf === undefined;
   const isHeldByType = keyClass === 'secret' && decrypt === true && hasRefusedType;
-  if (
-    exportable ||
-    isLogin ||
-    metaTargetOf(locator) !== undefined ||
-    (extractable === true && !isHeldByDevice && !isHeldByType)
-  )
-    return undefined;
+  const mayMove = exportable || (extractable === true && !isHeldByDevice && !isHeldByType);
+  if ((mayMove && !isRefused) || isLogin || metaTargetOf(locator) !== undefined) return undefined;
   if (keyClass === 'secret') return 'replace';
   return keyClass === 'private' && (sign || decrypt || unwrap || derive) ? 'replace-pairs' : undefined;
 }
@@ -100,23 +102,23 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
     ];
     if (record.class === 'public') return { record, ...publicKey(pairs.has(record.id)), concerns };
     const found = request.destinations.flatMap(({ planned }) => planned.of(record) ?? []);
-    // The JSON document has all fields of the result, and `needsName` only serves this choice.
-    const { needsName: _, ...choice } =
-      found.find(({ route }) => route === 'nothing') ??
-      knownFromRuns(record, request) ??
-      existingSuccessor(record, request) ??
-      found.find(({ route }) => route !== 'decide') ??
-      withoutPlaybook(record, request) ??
-      found.find(({ by, needsName }) => by !== undefined || needsName) ??
-      blockedCopy(record, request, found) ??
-      withSuccessor(record, replacement(record, whyItStays(record, request, found), own.length), request);
-    return { record, ...choice, concerns };
+    const refusal = request.refusals?.get(record);
+    // The JSON document has the fields of the choice, and these two only serve to make it.
+    const {
+      needsName: _name,
+      refused: _refused,
+      ...choice
+    } = found.find(({ route }) => route === 'nothing') ??
+    knownFromRuns(record, request) ??
+    existingSuccessor(record, request) ??
+    found.find(({ route }) => route !== 'decide') ??
+    withoutPlaybook(record, request) ??
+    found.find(({ by, needsName }) => by !== undefined || needsName) ??
+    (record.exportable && refusal === undefined ? found[0] : undefined) ??
+    withSuccessor(record, replacement(record, whyItStays(record, request, found), own.length), request);
+    return { record, ...choice, concerns, ...(refusal && { refusal }) };
   });
 }
-
-/** A key that runs have copied needs no successor, whatever keeps a plan from finding that copy now. */
-const blockedCopy = (record: KeyRecord, { ledger }: SurveyRequest, [blocked]: readonly Choice[]): Choice | undefined =>
-  record.exportable && ledger?.find(record)?.arrival?.kind === 'copy' ? blocked : undefined;
 
 /** Devices list their keys in any order. The collator finds `a1` and `a01` equal, so the last comparison has bytes. */
 export function byName({ record: one }: SurveyedKey, { record: other }: SurveyedKey): number {

@@ -64,8 +64,8 @@ it('says what blocks a key that could leave', () => {
   const plans = [plan('a', ['new is full'], { action: 'move' })];
   const found = routeOf(key({ exportable: true, reason: null }), { plans });
   expect(found).toMatchObject({
-    route: 're-encrypt',
-    reason: 'new is full; its data can be decrypted here, but no playbook generates a new key for it on new',
+    route: 'decide',
+    reason: 'new is full',
   });
 });
 

@@ -1,0 +1,268 @@
+/**
+ * Chooses the route of each key of a migration. The survey has asked the devices with the default inputs. Where it has
+ * found no way, plans with the inputs and the list of the migration decide. `survey`, `migrate` and `check` all go by
+ * this answer, and `overview` by the one that the last check has recorded.
+ */
+
+import { isKind } from '../../device/adapter.ts';
+import { ROUTES, routesBetween } from '../../playbook/shipped.ts';
+import { replacingStageOf, STAGES } from '../../playbook/stages.ts';
+import { type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { keyIdInCell } from '../../records/ledger/prepared-keys.ts';
+import { type Listing, namedSuccessorIn, preparedCellIn } from '../../records/plans/key-list.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
+import { editedCopies } from '../project/named-playbook.ts';
+import { asksForAnother } from './late-corrections.ts';
+import { playbookOf } from './playbook-changes.ts';
+import { chosenKeys, listingOf, type OpenMigration } from './progress.ts';
+import { givenInputs, planStage, type Stage } from './stage.ts';
+import { questionsIn } from './stage-tasks.ts';
+import { type Refusal, replacingStage, type SurveyedKey } from './survey/survey.ts';
+
+/** `playbook` is the shipped one whose stage takes the key. For a key without a route, its plan shows the block. */
+export type Route =
+  | { readonly kind: 'nothing'; readonly playbook?: undefined }
+  /** `question` is the reason for which the plan blocks the key until the migration has a further input. */
+  | { readonly kind: 'move' | 'replace'; readonly playbook: string; readonly question?: string }
+  /** `replacedWith` is the input with which the key would get a successor. */
+  | {
+      readonly kind: 'none';
+      readonly reason: string;
+      readonly playbook?: string;
+      readonly replacedWith?: SuccessorInput;
+    };
+
+type SuccessorInput = 'also_extractable' | 'type';
+
+export type Routes = ReadonlyMap<SurveyedKey, Route>;
+
+interface Facts {
+  readonly listed: ReadonlyMap<string, Listing> | null;
+  readonly ledger: Ledger;
+}
+
+/** What plans with the inputs and the list of the migration say, by the `locatorName` of the keys. */
+type Planned = ReadonlyMap<string, Route>;
+
+export async function chooseRoutes(work: OpenMigration, keys: readonly SurveyedKey[], facts: Facts): Promise<Routes> {
+  const moves = await plannedMoves(work, keys.filter(lacksMove(work, facts)), facts);
+  const routes = new Map(keys.map((key) => [key, chooseRoute(work, key, moves, facts)]));
+  // The survey has found no successor for these keys, but an input such as `type` may allow one.
+  const doubtful = groupBy(
+    keys.filter((key) => key.to === undefined && routes.get(key)?.kind === 'replace'),
+    (key) => routes.get(key)?.playbook ?? '',
+  );
+  for (const [playbook, group] of doubtful) {
+    const { items } = await planStage(work, await stageFor(work, playbook, group, facts.listed));
+    const planned = new Map(items.map((item) => [nameOf(item), routeOfItem(item, playbook)]));
+    for (const key of group) {
+      const route = planned.get(locatorName(key.record.locator));
+      if (route?.kind === 'replace') routes.set(key, route);
+      if (route?.kind !== 'none') continue;
+      const reason = withoutSuccessor(work, key, key.refusal?.reason ?? key.record.reason ?? 'it cannot move');
+      routes.set(key, { ...route, reason: `${reason}: ${route.reason}` });
+    }
+  }
+  return routes;
+}
+
+/** Makes no plan, and so takes a key for which the survey has found no way as one that the inputs will let through. */
+export const surveyedRoutes = (work: OpenMigration, keys: readonly SurveyedKey[], facts: Facts): Routes =>
+  new Map(keys.map((key) => [key, chooseRoute(work, key, NO_PLANS, facts)]));
+
+const NO_PLANS: Planned = new Map();
+const NOTHING: Route = { kind: 'nothing' };
+
+function chooseRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, facts: Facts): Route {
+  const { record, route, reason, refusal } = key;
+  if (record.class === 'public') return NOTHING;
+  if (needsAnotherSuccessor(work, key, facts.ledger)) return replacing(key) ?? NOTHING;
+  const planned = moves.size === 0 ? undefined : moves.get(locatorName(record.locator));
+  if (planned?.kind === 'move') return planned;
+  if (route === 'nothing') return planned ?? completing(work, key, facts) ?? NOTHING;
+  if (hasSuccessor(key)) return NOTHING;
+  if (!record.exportable) return (hasUseForSuccessor(key) && replacing(key, work)) || { kind: 'none', reason };
+
+  const successor = refusal?.successor && hasUseForSuccessor(key) ? replacing(key, work) : undefined;
+  const replacedWith = successor && refusal && missingConsent(work, record, refusal, facts);
+  if (successor !== undefined && replacedWith === undefined) return successor;
+  const playbook = moverOf(work, key);
+  if (planned?.kind !== 'none') return playbook === undefined ? { kind: 'none', reason } : { kind: 'move', playbook };
+  if (replacedWith !== undefined) return { ...planned, replacedWith };
+  return refusal === undefined ? planned : { ...planned, reason: withoutSuccessor(work, key, planned.reason) };
+}
+
+const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
+
+/** The data or the certificate of such a key may still be open, which is the work of other stages. */
+const hasSuccessor = (key: SurveyedKey): boolean =>
+  isReplaced(key) && key.to !== undefined && replacingStageOf(key.by) === undefined;
+
+/**
+ * A MAC key gets a successor too, and so does a pair that only derives. Whether anything still needs the old key is
+ * then a question about data. A copy with the vendor's tools is better than a successor; see cloned-keys.ts.
+ */
+function hasUseForSuccessor(key: SurveyedKey): boolean {
+  const { sign, decrypt, unwrap, derive } = key.record.attributes;
+  if (key.refusal !== undefined) return key.record.class === 'private' || Boolean(sign || decrypt || unwrap);
+  const use = key.record.class === 'secret' ? sign : derive;
+  return isReplaced(key) || (key.route === 'decide' && use === true);
+}
+
+/** With `work`, the result is undefined too if the new device generates no keys. */
+function replacing({ record, refusal }: SurveyedKey, work?: OpenMigration): Route | undefined {
+  const stage = replacingStage(record, refusal !== undefined);
+  if (stage === undefined || (work !== undefined && !isKind(work.to, 'key-generator'))) return undefined;
+  return { kind: 'replace', playbook: STAGES[stage].playbook };
+}
+
+/**
+ * Returns the input that the migration lacks to replace an exportable key. Another device might take the key as it is,
+ * so only people can decide that it gets new material. They do so too if they name the successor or its type.
+ */
+function missingConsent(
+  work: OpenMigration,
+  { type, locator }: KeyRecord,
+  refusal: Refusal,
+  { listed }: Facts,
+): SuccessorInput | undefined {
+  const inputs = givenInputs(work);
+  const hasNewType = (inputs.type ?? 'same') !== 'same' && (type === 'aes' || type === 'des3');
+  const isNamed = namedSuccessorIn(listingOf(locator, listed)) !== undefined;
+  if (!refusal.needsConsent || hasNewType || isNamed) return undefined;
+  if (refusal.successor === 'of-other-type') return 'type';
+  return inputs.also_extractable === 'true' ? undefined : 'also_extractable';
+}
+
+function withoutSuccessor({ from, to }: OpenMigration, { refusal }: SurveyedKey, whyItStays: string): string {
+  const hasDetour = isKind(from, 'vault') && isKind(to, 'kms') && refusal !== undefined;
+  return `${whyItStays}; ${hasDetour ? 'migrate it to an HSM first' : `it gets no successor on ${to.name} either`}`;
+}
+
+/** The list and the inputs can ask for another successor for a key that has one. */
+function needsAnotherSuccessor(work: OpenMigration, key: SurveyedKey, ledger: Ledger): boolean {
+  const { record } = key;
+  const entry = ledger.find(record);
+  if (entry === undefined || key.refusal?.needsConsent || replacing(key) === undefined) return false;
+  const finding = entry.objection?.finding;
+  const isWrong =
+    finding === 'other-hash' || finding === 'other-usage' || asksForAnother(work, record, entry.successor);
+  return ledger.awaitsAdoption(entry) || (isWrong && record.versionOf === undefined);
+}
+
+/**
+ * The survey does not know the new names of the list, so it takes a renamed copy as it is. The last check knows whether
+ * that copy lacks a certificate or its public key.
+ */
+function completing({ mover }: OpenMigration, { record }: SurveyedKey, { listed, ledger }: Facts): Route | undefined {
+  if (record.class !== 'private' || !record.exportable || mover === undefined) return undefined;
+  if (listingOf(record.locator, listed).newName === undefined) return undefined;
+  const finding = ledger.find(record)?.objection?.finding;
+  return finding === 'lost-certificate' || finding === 'lost-public-key'
+    ? { kind: 'move', playbook: mover }
+    : undefined;
+}
+
+const hasDirectMove = ({ route, by }: SurveyedKey): boolean =>
+  (route === 'move' || route === 'move-pair') &&
+  ROUTES.some(({ name, restoredBy }) => name === by && restoredBy === undefined);
+
+function moverOf({ migration, mover }: OpenMigration, key: SurveyedKey): string | undefined {
+  if (migration.playbooks?.move !== undefined) return STAGES.move.playbook;
+  return hasDirectMove(key) ? key.by : mover;
+}
+
+/** Returns a test for the exportable keys that only a plan with the inputs and the list can decide about. */
+const lacksMove =
+  ({ to }: OpenMigration, { listed, ledger }: Facts) =>
+  (key: SurveyedKey): boolean => {
+    const { record, route } = key;
+    if (!record.exportable || record.class === 'public') return false;
+    if (route !== 'nothing') return !hasDirectMove(key) && !hasSuccessor(key);
+    return to.adapter === 'kms' && awaitsKmsKey(record, listingOf(record.locator, listed), ledger);
+  };
+
+/** True if the row names a prepared key that is not known to have this key. */
+function awaitsKmsKey(record: KeyRecord, listing: Listing, ledger: Ledger): boolean {
+  const cell = preparedCellIn(listing);
+  if (cell === undefined) return false;
+  const entry = ledger.find(record);
+  return entry?.arrival === undefined || keyIdInCell(cell, entry) !== entry.arrival.locator.id;
+}
+
+/** Gives each key the first playbook that moves it, or else the one that explains best why it cannot move. */
+async function plannedMoves(work: OpenMigration, keys: readonly SurveyedKey[], { listed }: Facts): Promise<Planned> {
+  const planned = new Map<string, Route>();
+  const exposed = new Set<string>();
+  let open = keys;
+  for (const { name, exposes } of open.length === 0 ? [] : await routesToTry(work)) {
+    if (open.length === 0) break;
+    const playbook = work.migration.playbooks?.move === undefined ? name : STAGES.move.playbook;
+    const { items } = await planStage(work, await stageFor(work, playbook, open, listed));
+    const moving = new Set<string>();
+    for (const item of items) {
+      const [key, isMoving] = [nameOf(item), item.action === 'move' || item.action === 'duplicate'];
+      if (isMoving) moving.add(key);
+      if (item.action === 'block' && exposes !== undefined) exposed.add(key);
+      // The general playbook would blame the mechanism for a key that can only move in plaintext.
+      const explainsBest = exposed.has(key) ? exposes !== undefined : name === work.mover;
+      if (isMoving || explainsBest) planned.set(key, routeOfItem(item, playbook));
+    }
+    open = open.filter(({ record }) => !moving.has(locatorName(record.locator)));
+  }
+  return planned;
+}
+
+/**
+ * The general playbook takes every key that another one takes, except those that need plaintext. As in the survey, an
+ * edited copy comes first, because it may ask for approvals.
+ */
+async function routesToTry({ from, to, mover, migration, options }: OpenMigration): Promise<typeof ROUTES> {
+  const routes = mover === undefined ? [] : routesBetween(from, to);
+  const general = routes.filter(({ name }) => name === mover);
+  if (migration.playbooks?.move !== undefined || to.adapter !== 'kms') return general;
+  const edited: (typeof ROUTES)[number][] = [];
+  for (const route of routes) if ((await editedCopies(route.name, options)).length > 0) edited.push(route);
+  return [...new Set([...edited, ...general, ...routes.filter(({ exposes }) => exposes !== undefined)])];
+}
+
+/** Returns the route that the plan of this shipped playbook shows for the item. */
+export function routeOfItem(item: PlanItem, playbook: string): Route {
+  const { source, action } = item;
+  const kind = replacingStageOf(playbook) === undefined ? 'move' : 'replace';
+  if (action === 'move' || action === 'duplicate') return { kind, playbook };
+  const reason = item.reason?.replace(/\.$/, '') ?? '';
+  // A missing input is a task of its own, and so is a successor that an application has yet to generate.
+  const isAwaited = kind === 'replace' && source.kind === 'key' && namedSuccessorIn(source) !== undefined;
+  const isQuestion = isAwaited || questionsIn(item).length > 0;
+  return isQuestion ? { kind, playbook, question: reason } : { kind: 'none', reason, playbook };
+}
+
+const nameOf = ({ source }: PlanItem): string => (source.kind === 'key' ? locatorName(source.record.locator) : '');
+
+/** Returns the stage in which this shipped playbook, or the one that takes its place, works on the keys. */
+export async function stageFor(
+  work: OpenMigration,
+  shipped: string,
+  keys: readonly SurveyedKey[],
+  listed: Facts['listed'],
+): Promise<Stage> {
+  const name = replacingStageOf(shipped) ?? 'move';
+  // A stage gets an extractable key to replace only if that key cannot move.
+  const hasExtractable = keys.some(({ record, refusal }) =>
+    name === 'replace' ? record.attributes.extractable === true : refusal !== undefined,
+  );
+  const input = {
+    ...(name !== 'move' && hasExtractable && { also_extractable: 'true' }),
+    ...(name === 'replace-pairs' && { folder: work.migration.requests }),
+  };
+  const locators = keys.map(({ record }) => record.locator);
+  return {
+    name,
+    playbook: await playbookOf(work, name, shipped),
+    keyList: chosenKeys(locators, listed),
+    ...(Object.keys(input).length > 0 && { input }),
+  };
+}
