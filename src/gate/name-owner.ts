@@ -49,7 +49,8 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
   const unseen = candidates.find(({ entry, isUnseen }) => isUnseen && entry.locator.class === locator.class);
   if (unseen !== undefined) return unseen.entry.locator;
   for (const { entry } of candidates) {
-    if (entry.locator.class !== locator.class || !countsAsDestroyed(ledger, entry)) continue;
+    // The copy that a run has made for a key stays its own when somebody deletes that key.
+    if (entry.locator.class !== locator.class || !(hasOwnCopy(entry) || countsAsDestroyed(ledger, entry))) continue;
     if (!(await own.namesakes(entry.locator)).some((key) => fits(entry.locator, key))) return entry.locator;
   }
 
@@ -72,18 +73,23 @@ interface Candidate {
   readonly isUnseen: boolean;
 }
 
-/** Lists only keys that the old device may not show under that label: they are retired, renamed or get a new one. */
+const hasOwnCopy = ({ arrival }: KeyEntry): boolean => arrival !== undefined && arrival.by.run !== null;
+
+/** Lists the keys that have arrived, by each label that their copies may have got. */
 function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, readonly Candidate[]>> {
   return own.once('entries by chosen label', async () => {
     const candidates = new Map<string, Candidate[]>();
     const { doubted } = ledger.names;
-    for (const entry of ledger.keys()) {
+    const displaced = new Set(ledger.keyObjects.displaced());
+    for (const entry of ledger.allKeys()) {
       const { locator } = entry;
       if (locator.serial !== own.bound.description.serial || entry.arrival === undefined) continue;
-      const isUnseen = entry.destroyed !== undefined || (doubted.size > 0 && doubted.has(locatorName(locator)));
+      const isUnseen =
+        entry.destroyed !== undefined ||
+        displaced.has(entry) ||
+        (doubted.size > 0 && doubted.has(locatorName(locator)));
       for (const name of [chosenName(ledger, entry), ...ledger.names.formerNames(locator)])
-        if (isUnseen || outOfService(entry) !== undefined || !fits(name, locator))
-          addTo(candidates, name.label, { entry, name, isUnseen });
+        addTo(candidates, name.label, { entry, name, isUnseen });
     }
     return candidates;
   });

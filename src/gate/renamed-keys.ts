@@ -45,7 +45,7 @@ export async function followRenamedKeys(reading: KeyReading): Promise<void> {
 }
 
 /** Returns the entries of the old keys that were destroyed or deleted after they had got a copy or a successor. */
-function goneEntries({ ledger, old, keys }: KeyReading): readonly KeyEntry[] {
+export function goneEntries({ ledger, old, keys }: Pick<KeyReading, 'ledger' | 'old' | 'keys'>): readonly KeyEntry[] {
   const present = new Set(keys.map((key) => ledger.find(key)));
   return [...ledger.allKeys()].filter(
     (entry) => entry.locator.serial === old.description.serial && !present.has(entry) && entry.hasWork,

@@ -1,5 +1,5 @@
 /** A fact, a decision or a statement about one object never releases another one. */
-import { readdirSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -15,8 +15,8 @@ const FIXED = { attributes: { EXTRACTABLE: false } };
 /** Returns the labels of the objects for which the old device is still needed. */
 async function needed(fixture: MigrationFixture): Promise<string[]> {
   const { stdout } = await fixture.keyferry('check', '--json');
-  const { objects } = JSON.parse(stdout) as { objects: { label: string; mayGo: boolean }[] };
-  return objects.flatMap(({ label, mayGo }) => (mayGo ? [] : label)).sort();
+  const { items } = JSON.parse(stdout) as { items: { label: string; mayGo: boolean }[] };
+  return items.flatMap(({ label, mayGo }) => (mayGo ? [] : label)).sort();
 }
 
 describe('one secret has two names, and one of them is left behind', () => {
@@ -58,19 +58,16 @@ describe('one secret has two names, and one of them is left behind', () => {
     expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
   });
 
-  test('the copy of a deleted duplicate does not serve the other name, however many checks follow', async () => {
+  test.each([0, 3])('the copy of a deleted duplicate does not serve the other name after %i checks', async (checks) => {
     const fixture = await piloted();
     fixture.write('keys.csv', 'label,wave\npilot,pilot\ntwin,pilot\norders,rest\n');
     fixture.describe('keys: keys.csv');
     await fixture.migrate(0, '--wave', 'pilot');
     await remove(fixture, 'source', 'twin');
     fixture.write('keys.csv', 'label,wave\npilot,pilot\norders,rest\n');
-    await generateSecret(fixture, 'late');
-    await fixture.json(0, 'run', 'hsm-to-hsm', '--yes', '-i', 'prefix=late');
-    for (let count = 0; count < 3; count += 1)
-      expect((await fixture.keyferry('check')).stdout).not.toContain('renamed key');
+    for (let count = 0; count < checks; count += 1) expect(await needed(fixture)).toEqual(['orders']);
     expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
-    expect(await fixture.labels('target')).toEqual(['late', 'orders', 'pilot', 'twin']);
+    expect(await fixture.labels('target')).toEqual(['orders', 'pilot', 'twin']);
   });
 });
 
@@ -117,6 +114,7 @@ describe('the statement in a row', () => {
     const fixture = await replaced();
     await remove(fixture, 'source', label);
     await generate(fixture);
+    rmSync(join(fixture.dir, 'requests'), { recursive: true });
     await fixture.keyferry('check');
     await remove(fixture, 'target', label);
     await fixture.keyferry('check');
@@ -145,7 +143,9 @@ test('a general statement does not pass to a key without a check value that take
   fixture.describe('inputs: { without_csr: true, elsewhere: "no mail is left, says Ada" }');
   await fixture.migrate(0);
   for (const device of ['source', 'target']) await rename(fixture, device, { inbox: { LABEL: 'old', ID: 'old' } });
+  await fixture.json(0, 'check');
   await generate('inbox');
+  rmSync(join(fixture.dir, 'requests'), { recursive: true });
   await fixture.migrate(4);
   expect(await needed(fixture)).toEqual(['inbox']);
 });

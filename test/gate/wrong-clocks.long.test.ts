@@ -2,6 +2,7 @@
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
+import { startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, preparedOnce, waits, work } from '../support/migration/migration-fixture.ts';
 import { setClock } from '../support/migration/set-clock.ts';
 import { generateSecret } from '../support/pkcs11/application-keys.ts';
@@ -114,17 +115,19 @@ test('of two folders that have not read each other, the lost copy counts until a
 
 test('a run that waits for its signatures keeps a key that was seen working meanwhile', async () => {
   const fixture = await fresh();
+  setClock(-31);
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
-  setClock(31);
+  vi.useRealTimers();
   const inputs = ['-i', 'prefix=orders', '-i', 'elsewhere=no other data needs it, says Ada'];
-  const running = fixture.keyferry('run', 'retire-keys-3-destroy', '--yes', '--wait', ...inputs);
-  await vi.waitFor(async () => expect((await fixture.keyferry('status')).stdout).toContain('waiting'), 20_000);
+  const { result } = startCli(['run', 'retire-keys-3-destroy', '--yes', '--wait', ...inputs], { cwd: fixture.dir });
+  const isWaiting = async () => expect((await fixture.keyferry('runs')).stdout).toContain('waiting');
+  await vi.waitFor(isWaiting, { timeout: 20_000, interval: 200 });
   await rename(fixture, 'source', { orders: { DECRYPT: true } });
   await fixture.keyferry('check');
   await rename(fixture, 'source', { orders: { DECRYPT: false } });
   await fixture.sign();
-  const { stdout, stderr } = await running;
-  expect(stdout + stderr).toContain('it was seen working');
+  await result;
+  expect((await fixture.keyferry('status', 'latest', '--items')).stdout).toContain('it was seen working');
   expect(await fixture.labels('source')).toEqual(['orders']);
 });

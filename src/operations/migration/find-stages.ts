@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import { isKind } from '../../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../../device/migration-abilities.ts';
 import { isConstantSerial } from '../../device/serial-numbers.ts';
+import { goneEntries } from '../../gate/renamed-keys.ts';
 import { listedName, objectIn } from '../../plan/selection/listed-keys.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { ROUTES } from '../../playbook/shipped.ts';
@@ -97,6 +98,7 @@ export async function findKeyStages(
   work.surveyed.serial = serial;
   const routed = await routeKeys(work, survey, { ledger, leave });
   const { listed, isNeeded, chosen, routes, obstacles } = routed;
+  work.surveyed.hasGoneKeys = goneEntries({ ledger, old: survey.source, keys: records }).length > 0;
   await witness?.surveyed(survey.keys, listed, ledger.names);
   const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
   if (leftKeys) await work.caller.notice(leftKeys);
@@ -181,7 +183,6 @@ export async function routeKeys(
 ): Promise<RoutedKeys> {
   const records = keys.map(({ record }) => record);
   const { serial } = source.description;
-  const listed = await listedIn(work, records, { serial, ledger });
   if (leave !== null) leave.names = ledger.names;
   const isChosen = isChosenBy(listed, leave);
   const along = versionsAlong(work, records, isChosen);

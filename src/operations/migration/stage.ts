@@ -101,7 +101,7 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
     pin: pinned && withFolder(pinned.pin, input?.folder),
     keepsKeysOn: isRetiring(name) ? undefined : migration.from,
     statement: statementIn(givenInputs(work)),
-    hasNewNames: name === 'move' && (await hasNewNames(migration)),
+    hasNewNames: name === 'move' && (work.surveyed?.hasGoneKeys === true || (await hasNewNames(migration))),
     hold: name === 'move' ? work.escrowGaps?.hold : undefined,
     certificates: name === 'certificates' ? await judgedCertificates(work) : undefined,
     fingerprint: true,

@@ -25,7 +25,7 @@ import { fromJson } from '../../playbook/source-tree.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
-import { hasRenames } from '../../records/identity/rename-records.ts';
+import { hasFormerNames } from '../../records/identity/rename-records.ts';
 import { type ClaimMark, claimDevices, type DeviceClaims } from '../../records/journal/device-claims.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { pinnedDocument } from '../../records/plans/digest.ts';
@@ -78,7 +78,7 @@ export interface BoundPlaybook {
 }
 
 export interface BindOptions {
-  /** `hasNewNames`: the list of the migration gives a new name to any key, in whichever wave. */
+  /** `hasNewNames`: a copy may have a name that its old key lacks, because of the list or because that key is gone. */
   readonly options: SessionOptions & { readonly hasNewNames?: boolean };
   /** The value of `--concurrency`, or null to use the playbook's. */
   readonly concurrency: number | null;
@@ -171,7 +171,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   // An AES key in Vault has no fingerprint, so only the ledger can lead to a copy that has got another name.
   const hasVault = Object.values(file.devices).some((device) => isKind(device, 'vault'));
   // Only the ledger knows for which old key a copy has got its name, if the two names differ.
-  const hasRenamedKeys = async () => options.hasNewNames === true || (await hasRenames(options.home));
+  const hasRenamedKeys = async () => options.hasNewNames === true || (await hasFormerNames(options.home));
   const isAsking = async () =>
     bind.isAlone === true ||
     hasVault ||

@@ -17,16 +17,18 @@ export async function recordRenames(home: string, renames: readonly Rename[]): P
   await writeLines(path, 'The new names of keys', { format: FORMAT, total: renames.length }, renames);
 }
 
-async function renamePaths(home: string): Promise<readonly string[]> {
-  return [...(await recordPaths(home, ['renames'])), ...(await recordPaths(sharedFolder(home), ['renames']))];
+async function pathsOf(home: string, kinds: readonly string[]): Promise<readonly string[]> {
+  return [...(await recordPaths(home, kinds)), ...(await recordPaths(sharedFolder(home), kinds))];
 }
 
-export const hasRenames = async (home: string): Promise<boolean> => (await renamePaths(home)).length > 0;
+/** True if a key is known to have got another name, or to have vanished. */
+export const hasFormerNames = async (home: string): Promise<boolean> =>
+  (await pathsOf(home, ['renames', 'listing'])).length > 0;
 
 /** Returns the renames of all computers, oldest first. `onError` gets the error of each file that cannot be read. */
 export async function readRenames(home: string, onError: (error: unknown) => undefined): Promise<readonly Rename[]> {
   const renames = new Map<string, Rename>();
-  for (const path of await renamePaths(home))
+  for (const path of await pathsOf(home, ['renames']))
     for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
   return [...renames.values()].sort((a, b) => a.at - b.at);
 }
