@@ -96,9 +96,9 @@ export async function findKeyStages(
   const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });
   work.surveyed.serial = serial;
+  work.surveyed.hasGoneKeys = goneEntries({ ledger, old: survey.source, keys: records }).length > 0;
   const routed = await routeKeys(work, survey, { ledger, leave });
   const { listed, isNeeded, chosen, routes, obstacles } = routed;
-  work.surveyed.hasGoneKeys = goneEntries({ ledger, old: survey.source, keys: records }).length > 0;
   await witness?.surveyed(survey.keys, listed, ledger.names);
   const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
   if (leftKeys) await work.caller.notice(leftKeys);
@@ -183,6 +183,7 @@ export async function routeKeys(
 ): Promise<RoutedKeys> {
   const records = keys.map(({ record }) => record);
   const { serial } = source.description;
+  const listed = await listedIn(work, records, { serial, ledger });
   if (leave !== null) leave.names = ledger.names;
   const isChosen = isChosenBy(listed, leave);
   const along = versionsAlong(work, records, isChosen);

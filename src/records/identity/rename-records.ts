@@ -1,11 +1,13 @@
 /** Stores the renames that one command has proven. Older records keep the names that their keys had then. */
 
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from '../ledger/records.ts';
 import { sharedFolder } from '../ledger/shared-folder.ts';
 import { withJoin } from '../upgrade/records.ts';
+import { seenTogether } from './listings.ts';
 import type { Rename } from './names.ts';
 
 const FORMAT = STATE_RECORDS.renames.version;
@@ -30,7 +32,26 @@ export async function readRenames(home: string, onError: (error: unknown) => und
   const renames = new Map<string, Rename>();
   for (const path of await pathsOf(home, ['renames']))
     for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
-  return [...renames.values()].sort((a, b) => a.at - b.at);
+  const all = await withoutMistakes(home, [...renames.values()]);
+  return all.map(withJoin).sort((a, b) => a.at - b.at);
+}
+
+/** Releases up to 0.7.0 have taken a key for its deleted duplicate. A listing that shows both refutes such a rename. */
+async function withoutMistakes(home: string, renames: readonly Rename[]): Promise<readonly Rename[]> {
+  const vacated = new Set(renames.map(({ from }) => locatorName(from)));
+  const suspects = renames.filter(({ to, displacedAt }) => displacedAt === undefined && !vacated.has(locatorName(to)));
+  if (suspects.length === 0) return renames;
+  const pairs = suspects.map(
+    ({ from, to, kcv }) =>
+      [
+        { names: [from], kcv },
+        { names: [to], kcv },
+      ] as const,
+  );
+  // The ledger reports a damaged listing.
+  const answers = await seenTogether(home, pairs).catch(operatorError);
+  const mistakes = new Set(answers instanceof Error ? [] : suspects.filter((_, at) => answers[at]));
+  return renames.filter((rename) => !mistakes.has(rename));
 }
 
 async function renamesIn(path: string): Promise<readonly Rename[]> {
@@ -44,5 +65,5 @@ async function renamesIn(path: string): Promise<readonly Rename[]> {
   if (format > FORMAT) throw newerRecord(path);
   const renames = lines.filter((line): line is Rename => Boolean(line.from && line.to && line.at));
   if (renames.length !== total) throw damaged('it lacks lines');
-  return renames.map(withJoin);
+  return renames;
 }
