@@ -24,7 +24,7 @@ test('waves whose names give no order are listed, and the smallest comes first',
   expect(stdout).toMatch(/they are: pilot, main\n {2}Next: keyferry migrate --wave pilot\n/);
 });
 
-test('a key that no route takes gets its reason everywhere, and neither an escrow copy nor another task', async () => {
+test('a key that no route takes gets its reason, no escrow copy, and no task but the offer of a successor', async () => {
   const fixture = new MigrationFixture(
     simulated('source', 'yubihsm') + simulated('target', 'kms') + simulated('spare', 'yubihsm'),
   );
@@ -33,7 +33,7 @@ test('a key that no route takes gets its reason everywhere, and neither an escro
   expect((await fixture.migrate(3, '--allow-plaintext')).runs).toEqual([]);
   expect((await fixture.keyferry('check')).stdout).toContain('only AES-256');
   const { openWork } = await fixture.json<OpenWorkDocument>(0, 'overview');
-  expect(openWork).toMatchObject([{ what: 'decision', text: expect.stringContaining('only AES-256') }]);
+  expect(openWork).toMatchObject([{ what: 'successor', objects: ['legacy-0001'] }]);
 });
 
 test('migrate ends well if a later run has moved the key that failed', async () => {

@@ -47,6 +47,8 @@ export class Mover {
   #stop: Suspension | null = null;
   /** Set if failures have stopped the run. That stop protects only the items that have not ended. */
   #tooManyFailures: Suspension | null = null;
+  /** The cause of the last failure, until somebody has been told. */
+  #lastCause: string | null = null;
   #bug: unknown = null;
   #passed = 0;
   /** How many items in a row have ended badly on this machine. */
@@ -100,6 +102,8 @@ export class Mover {
     if (this.#bug !== null) throw this.#bug;
     if (this.#stop !== null) throw this.#stop;
     if (this.#tooManyFailures !== null) await this.#pauseOrEnd(this.#tooManyFailures);
+    if (this.#lastCause !== null) this.#run.observer.notice(`the last failure was: ${this.#lastCause}`);
+    this.#lastCause = null;
     if (this.#run.stop.isInterrupted) throw new Suspension('stopped', null);
   }
 
@@ -205,6 +209,7 @@ export class Mover {
       this.#stop ??= new Suspension('stopped', new KeyferryError('run-stopped', why, { hint: SICK_HINT }));
       return;
     }
+    if (isBad) this.#lastCause = cause;
     const counts = this.#run.journal.counts();
     const { canary, policy } = this.#run.playbook;
     const condition = policy.stopWhen;

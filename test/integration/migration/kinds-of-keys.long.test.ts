@@ -159,7 +159,7 @@ test('a key that its device does not wrap is blocked in a backup, and the survey
   const survey = async (...to: string[]) =>
     (await fixture.keyferry('survey', 'source', ...to, '--format', 'csv')).stdout;
   expect(await survey()).toContain('does not wrap Ed25519 keys');
-  expect(await survey('--to', 'target')).toContain('no playbook generates a new key');
+  expect(await survey('--to', 'target')).toContain('but target cannot have a new key');
 
   const device = await openSimulated(pkcs11, { state: join(fixture.dir, 'source') });
   const [record] = await listKeys(device, { classes: ['private'] });
