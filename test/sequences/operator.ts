@@ -30,7 +30,7 @@ const WAITING_FOR_APPROVAL = 4;
 const ASKING = ['run', 'rollback', 'retry', 'cancel'];
 
 /** Splits a printed command as a shell does. */
-const wordsOf = (command: string): readonly string[] =>
+export const wordsOf = (command: string): readonly string[] =>
   [...command.matchAll(/'([^']*)'|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain ?? '');
 
 type Judge = Pick<Referee, 'fixture' | 'keyferry'>;

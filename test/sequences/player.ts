@@ -56,10 +56,11 @@ export class Player {
     for (let stage = 0; stage <= start; stage += 1) stages.push(await this.#stage(theme, stage));
     const history = this.#snapshots.restore(await this.#stage(theme, start));
     const referee = new Referee(new Fixture(this.#snapshots.fixtureDir, THEMES[theme], history, commandLine), wanted);
+    referee.readsScreens = comparesScreens === true && THEMES[theme].migration !== undefined;
     await this.#perform(referee, steps, { victim, saved: stages });
     await new Operator(referee).suggestion('home');
     const outcome = { canGo: referee.canGo, destroyed: referee.destroyed, left: referee.truth.source.length };
-    if (comparesScreens && THEMES[theme].migration !== undefined) await requireOneAnswer(referee);
+    if (referee.readsScreens) await requireOneAnswer(referee);
     return outcome;
   }
 

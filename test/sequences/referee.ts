@@ -1,5 +1,6 @@
 /** Runs each command of a sequence between two looks of the oracle, and throws as soon as keyferry has done wrong. */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Said } from '../support/cli/cli-in-process.ts';
 import { unopenedFiles } from './decryption.ts';
 import type { CommandLine, Fixture } from './fixture.ts';
@@ -7,6 +8,7 @@ import type { Home } from './history.ts';
 import { type Change, destroyedBy, lossesOf, needsOfOldDevice, readTruth, type Truth } from './oracle.ts';
 import { newLabelOf } from './papers.ts';
 import { plannedWork, SAVED_PLAN, unplannedKeys, waveIn } from './saved-plan.ts';
+import { brokenLaws } from './screen-laws.ts';
 import { type KeyName, originOf, replacementOf } from './themes.ts';
 import { falseSwitchOffs, rememberStatements } from './working-keys.ts';
 
@@ -41,6 +43,8 @@ export class Referee {
   destroyed = 0;
   /** The answer of the last check. */
   canGo = false;
+  /** True if each command must also keep the laws of screen-laws.ts. */
+  readsScreens = false;
   readonly #wanted: RegExp;
   #truth: Truth | null = null;
 
@@ -63,6 +67,7 @@ export class Referee {
 
   async keyferry(home: Home, args: readonly string[], caller?: CommandLine): Promise<Said> {
     const { fixture, truth: before } = this;
+    const runs = fixture.history.runs.length;
     const said = await fixture.keyferry(home, args, caller);
     // A killed command is judged together with the command that continues its work.
     if (said.signal !== null) return said;
@@ -82,6 +87,11 @@ export class Referee {
     if (subject === SAVED_PLAN && planned !== null) this.require('unplanned', unplannedKeys(planned, change));
     this.destroyed += destroyedBy(change).length;
     if (home === 'home') this.#judgeAnswer(args, said);
+    if (this.readsScreens && !fixture.hasFault) {
+      const hasChanged = fixture.history.runs.length > runs || !isDeepStrictEqual(before, this.truth);
+      const readOverview = () => fixture.keyferry(home, ['overview', '--json']);
+      this.require('broken-law', await brokenLaws({ args, said, hasChanged, readOverview }));
+    }
     return said;
   }
 

@@ -10,16 +10,23 @@
  * | `foreign-public-label` | generates a key with another name, whose public key has the label of its public key |
  * | `regenerate` | deletes the key, and generates another one with its label and id |
  * | `rotate` | relabels the key, and generates another one with its former label |
+ * | `shift` | relabels the key, gives its label to the other key of the job, and generates one with that key's label |
  * | `swap` | exchanges the labels of the two keys of the job. In AWS KMS, it exchanges their aliases |
  * | `untag` | removes the tags of a KMS key |
- * | `restore` | gives the HSM another serial number |
+ * | `restore` | gives the HSM another serial number, and an empty audit log |
+ * | `delete`, `delete-second` | deletes the old key, or its newest second name |
+ * | `leave`, `leave-second` | writes a row under `leave` for the one or the other |
+ * | `use` | lets the application sign or encrypt with the old key of a YubiHSM |
  */
 import type { Device } from '../fixture.ts';
 import { readersOf, writeFile } from '../listed-files.ts';
 import { KEYS, type KeyName } from '../themes.ts';
+import { useInYubiHsm } from '../yubihsm-keys.ts';
 import { changeTags, pointAlias } from './kms.ts';
 import { type Name, type NamedKey, publicLabelFor } from './named-key.ts';
-import { CONTENT, FILE } from './papers.ts';
+import { CONTENT, FILE, leaveKey, writePapers } from './papers.ts';
+import { isLeft, mayBeLeft } from './statements.ts';
+import { newWaiting } from './waiting-time.ts';
 import type { OldKey, World } from './world.ts';
 
 interface Victim {
@@ -50,10 +57,18 @@ const ACCIDENTS = {
     rename(victim, { label: victim.world.newName('payments-earlier').label });
     await generate(victim, { label, id: victim.world.newName('').id }, victim.world.newName('public').label);
   },
+  async shift(victim) {
+    const { world, key } = victim;
+    const other = neighbourOf(victim);
+    if (key === undefined || other?.key === undefined || key.label === '' || other.key.label === '') return;
+    rename(victim, { label: world.newName('payments-expired').label });
+    rename(other, { label: key.label });
+    await generate(other, { label: other.key.label, id: world.newName('').id }, world.newName('public').label);
+  },
   swap(victim) {
-    const { world, device, old, key } = victim;
-    const other = victimOf(world, device, world.fixture.theme.keys.find((kind) => kind !== old.kind) ?? old.kind);
-    if (key === undefined || other.key === undefined) return;
+    const { world, device, key } = victim;
+    const other = neighbourOf(victim);
+    if (key === undefined || other?.key === undefined) return;
     if (key.aliases === undefined) {
       rename(victim, { label: other.key.label });
       rename(other, { label: key.label });
@@ -64,6 +79,15 @@ const ACCIDENTS = {
   },
   untag: ({ world, key }) => key && changeTags(world.fixture.path('target'), key.id, () => []),
   restore: ({ world, device }) => world.store(device).restore?.(world.fixture.path(device)),
+  delete: ({ world, old }) => deleteOldKey(world, old),
+  'delete-second': ({ world, old }) => deleteOldKey(world, secondNameOf(world, old)),
+  leave: ({ world, old }) => leave(world, old),
+  'leave-second': ({ world, old }) => leave(world, secondNameOf(world, old)),
+  async use({ world, old, key }) {
+    if (key === undefined) return;
+    await useInYubiHsm(world.fixture.path('source'), { ...KEYS[old.kind], id: key.id });
+    old.waiting.hasLoggedUse = old.waiting.starts.length > 0;
+  },
 } as const satisfies Readonly<Record<string, (victim: Victim) => unknown>>;
 
 export type Accident = keyof typeof ACCIDENTS;
@@ -72,13 +96,43 @@ export const isAccident = (step: string): boolean => Object.hasOwn(ACCIDENTS, st
 
 export async function causeAccident(world: World, step: string): Promise<void> {
   const [accident, device, kind] = step.split(' ') as [Accident, Device, KeyName];
-  await ACCIDENTS[accident](victimOf(world, device, kind));
+  // An entry of the audit log that nobody has read may be lost now, or may name an id that the key no longer has.
+  if (device === 'source' && accident !== 'use') for (const { waiting } of world.oldKeys) waiting.hasLoggedUse = false;
+  const victim = victimOf(world, device, kind);
+  if (victim !== undefined) await ACCIDENTS[accident](victim);
 }
 
-function victimOf(world: World, device: Device, kind: KeyName): Victim {
+function victimOf(world: World, device: Device, kind: KeyName | undefined): Victim | undefined {
   const old = world.oldKeys.find((each) => each.kind === kind);
-  if (old === undefined) throw new Error(`The job has no key ${kind}.`);
-  return { world, device, old, key: device === 'source' ? world.onSource(old) : world.onTarget(old)[0] };
+  return old && { world, device, old, key: device === 'source' ? world.onSource(old) : world.onTarget(old)[0] };
+}
+
+const neighbourOf = ({ world, device, old }: Victim): Victim | undefined =>
+  victimOf(
+    world,
+    device,
+    world.fixture.theme.keys.find((kind) => kind !== old.kind),
+  );
+
+const secondNameOf = (world: World, old: OldKey): OldKey | undefined =>
+  world.oldKeys.findLast((other) => other !== old && other.material === old.material);
+
+/** Nobody gives up the key of the listed file, or the last key of the job. */
+const isSpare = (world: World, old: OldKey): boolean =>
+  world.facts.file?.key !== world.indexOf(old) &&
+  world.oldKeys.some((other) => other !== old && !isLeft(world, other) && !mayBeLeft(world, other));
+
+function deleteOldKey(world: World, old: OldKey | undefined): void {
+  const key = old && world.onSource(old);
+  if (old === undefined || key === undefined || !isSpare(world, old)) return;
+  world.store('source').remove(world.fixture.path('source'), key);
+  old.isDeleted = true;
+}
+
+function leave(world: World, old: OldKey | undefined): void {
+  if (old === undefined || world.onSource(old) === undefined || !isSpare(world, old)) return;
+  leaveKey(world, old);
+  writePapers(world);
 }
 
 const nameOf = ({ old, key }: Victim): Name => (key?.label ? { label: key.label, id: key.id } : old.name);
@@ -125,7 +179,8 @@ export async function generateKey(
 
 function addOldKey({ facts, hasKms }: World, kind: KeyName, material: string, name: Name, label: string): void {
   const publicLabel = KEYS[kind].type === 'ec' && !hasKms ? label : undefined;
-  facts.oldKeys.push({ kind, material, name, publicLabel, formerNames: [], successors: [], isDeleted: false });
+  const past = { formerNames: [], successors: [], forgottenSuccessors: 0, waiting: newWaiting(), isDeleted: false };
+  facts.oldKeys.push({ kind, material, name, publicLabel, ...past });
 }
 
 /** The newest old key gets the row of a deleted one. The application writes its file again if nothing reads it. */

@@ -1,8 +1,10 @@
 /**
- * The applications of the old keys. Each looks up its key in the mapping, searches the new device in its own way, and
- * then decrypts or signs. The functions return what is wrong, in sentences.
+ * The applications of the old keys. Each searches the new device in its own way, and then decrypts or signs. It keeps
+ * the name with which its key has arrived. Its owner reads the mapping only if that name finds nothing, because a wrong
+ * key gives no error. The functions return what is wrong, in sentences.
  */
 import { readersOf } from '../listed-files.ts';
+import { aliasFor } from './kms.ts';
 import { isSameName, type Name, type NamedKey } from './named-key.ts';
 import { CONTENT, FILE } from './papers.ts';
 import { isPair, type OldKey, standsFor, type World } from './world.ts';
@@ -62,13 +64,45 @@ function rowsOf(old: OldKey, mapping: readonly MappingRow[]): readonly MappingRo
   return named.find((each) => each.length > 0) ?? [];
 }
 
-export function failuresOf(world: World, old: OldKey, mapping: readonly MappingRow[]): readonly string[] {
+export const failuresOf = (world: World, old: OldKey, mapping: readonly MappingRow[]): readonly string[] => [
+  ...withGivenName(world, old),
+  ...withMapping(world, old, mapping),
+];
+
+/** Returns the labels or aliases that find this key. */
+export const labelsOf = ({ label, aliases }: NamedKey): readonly string[] => aliases ?? [label];
+
+export const newLabelFor = (world: World, label: string): string => (world.hasKms ? aliasFor(label) : label);
+
+function withGivenName(world: World, old: OldKey): readonly string[] {
+  const { givenName } = old;
+  if (givenName === undefined) return [];
+  // The applications of a label follow it if it has passed to another key on the old device too.
+  const isShared = world.facts.oldKeys.some(
+    (other) =>
+      other !== old && [newLabelFor(world, other.name.label), other.givenName?.label].includes(givenName.label),
+  );
+  if (isShared) return [];
+  return world
+    .keys('target')
+    .filter((key) => labelsOf(key).includes(givenName.label) && !standsFor(key, old))
+    .filter((key) => world.hasKms || (key.publicKey !== null) === isPair(old))
+    .filter((key) => !world.searchesById || key.id === givenName.id)
+    .map(() => `The application of ${inWords(old)} keeps the name ${givenName.label}, and finds another key.`);
+}
+
+function withMapping(world: World, old: OldKey, mapping: readonly MappingRow[]): readonly string[] {
   const rows = rowsOf(old, mapping);
+  // The mapping lists the work of runs, and the state directory may have lost the run that has brought this key.
+  if (rows.length === 0 && world.facts.hasForgotten) {
+    const failure = whyUseless(world, old, world.onTarget(old).slice(0, 1));
+    return failure === null ? [] : [`The application of ${inWords(old)} ${failure}.`];
+  }
   if (rows.length === 0) return [`The mapping has no row for ${inWords(old)}.`];
   const keys = world.keys('target').filter(({ publicKey }) => (publicKey !== null) === isPair(old));
   const others = world.oldKeys.filter((other) => other !== old && isPair(other) === isPair(old));
   const ways = (world.hasKms ? IN_KMS : ON_TOKENS)
-    .filter(({ isByLabel }) => !(isByLabel && world.facts.searchesById))
+    .filter(({ isByLabel }) => !(isByLabel && world.searchesById))
     .filter(({ isAmbiguous }) => !others.some((other) => isAmbiguous?.(old, other)));
   const failures = rows.flatMap((row) =>
     ways.flatMap(({ name, finds }) => {
@@ -93,7 +127,7 @@ function byPublicLabel(
   mapping: readonly MappingRow[],
 ): string | null {
   const { publicLabel } = old;
-  if (publicLabel === undefined || world.facts.searchesById) return null;
+  if (publicLabel === undefined || world.searchesById) return null;
   if (world.oldKeys.some((other) => other !== old && other.publicLabel === publicLabel)) return null;
   const row = mapping.findLast((each) => each.class === 'public' && each.label === publicLabel);
   // A name in the column new-label is for both halves.

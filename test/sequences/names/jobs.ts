@@ -4,6 +4,8 @@ import { type KeyName, MIGRATE_ALL, type Theme } from '../themes.ts';
 export interface Job extends Theme {
   /** True if a list of keys puts the first key into the wave `pilot`, and all others into the wave `rest`. */
   readonly hasWaves: boolean;
+  /** True if the statements about other data are in the list of keys. At first, only the first key has one. */
+  readonly hasRowStatements?: true;
 }
 
 const SWITCH_OFF = ['retire 1', 'retire 2'];
@@ -31,6 +33,13 @@ export const JOBS = {
     migration: TOKENS,
     recipe: ['migrate --wave pilot --allow-plaintext', MIGRATE_ALL, ...SWITCH_OFF],
   },
+  statements: {
+    ...both('fixed-aes', 'aes'),
+    hasWaves: false,
+    hasRowStatements: true,
+    migration: TOKENS,
+    recipe: [MIGRATE_ALL, ...SWITCH_OFF],
+  },
   kms: {
     ...both('aes', 'ec'),
     hasWaves: false,
@@ -50,6 +59,8 @@ export interface NameSequence {
   readonly habit: Habit;
   /** The number of steps of the recipe that are already done when the sequence begins. */
   readonly start: number;
-  /** Steps of the recipe, and those of accidents.ts. Afterwards, the operator follows the screens to the end. */
+  /** Commands, and steps of accidents.ts and events.ts. Afterwards, the operator follows the screens to the end. */
   readonly steps: readonly string[];
+  /** True if two computers share a database, and take turns. */
+  readonly hasTwoComputers?: boolean;
 }

@@ -17,6 +17,47 @@ const pin = (name: string, job: NameSequence['job'], start: number, ...steps: re
 export const IN_CI: readonly Pinned[] = [
   pin('a secret gets a second name between two waves', 'copies', 1, 'second-name source aes'),
   pin('a replaced key is relabelled after step 1', 'mixed', 3, 'relabel source fixed-aes'),
+  pin(
+    'a duplicate that is left behind is deleted',
+    'copies',
+    1,
+    'second-name source ec',
+    'leave-second source ec',
+    'check',
+    'delete-second source ec',
+  ),
+  pin(
+    'a key takes the label of a row with a statement',
+    'statements',
+    1,
+    'shift source fixed-aes',
+    'retire 1',
+    'retire 2',
+    'wait',
+    'retire 3',
+  ),
+  pin('the YubiHSM is restored after a logged use', 'kms', 2, 'use source ec', 'check', 'restore source ec'),
+  pin(
+    'a backup from the middle of a run returns after step 1',
+    'copies',
+    1,
+    'backup 12',
+    'migrate',
+    'retire 1',
+    'input',
+    'revert',
+  ),
+  pin('a foreign key takes the label of a copy', 'copies', 2, 'rotate target aes'),
+  pin('step 2 is rolled back on a fast clock', 'statements', 3, 'clock 365 once', 'rollback retire'),
+  pin(
+    'a key is relabelled after a move on a fast clock',
+    'statements',
+    0,
+    'clock 365 once',
+    'migrate',
+    'relabel source fixed-aes',
+  ),
+  pin('step 2 is taken on a slow clock', 'copies', 3, 'wait', 'clock -365 once', 'retire 2'),
 ];
 
 export const ONLY_IN_SOAK: readonly Pinned[] = [

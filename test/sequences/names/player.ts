@@ -1,13 +1,15 @@
 /** Plays a sequence about names, from a copy of the fixture partway through its job. */
 import { rmSync } from 'node:fs';
+import { PostgresServer } from '../../support/hosts/postgres.ts';
 import { type CommandLine, Fixture } from '../fixture.ts';
 import { Operator } from '../operator.ts';
 import { type Snapshot, Snapshots } from '../snapshots.ts';
 import { KEYS, labelOf } from '../themes.ts';
 import { startAuditLog } from '../yubihsm-keys.ts';
 import { causeAccident, generateKey, isAccident, writeListedFile } from './accidents.ts';
-import { JOBS, type JobName, type NameSequence } from './jobs.ts';
-import { listKey, writeManifest, writePapers } from './papers.ts';
+import { causeEvent, isEvent } from './events.ts';
+import { JOBS, type Job, type JobName, type NameSequence } from './jobs.ts';
+import { listKey, stateInRow, writeManifest, writePapers } from './papers.ts';
 import { NameReferee } from './referee.ts';
 import { followScreens } from './screens.ts';
 import { type Facts, isPair, newFacts, World } from './world.ts';
@@ -17,6 +19,7 @@ export class NamePlayer {
   readonly #snapshots = new Snapshots();
   readonly #stages = new Map<string, { readonly snapshot: Snapshot; readonly facts: Facts }>();
   readonly #commandLine: CommandLine | undefined;
+  #server: PostgresServer | undefined;
 
   /** `commandLine` is another build of keyferry. */
   constructor(commandLine?: CommandLine) {
@@ -24,14 +27,24 @@ export class NamePlayer {
   }
 
   /** Resolves when all old keys are destroyed. Rejects with a `Violation` if keyferry does wrong. */
-  async play({ job, habit, start, steps }: NameSequence): Promise<void> {
-    const referee = new NameReferee(await this.#worldAt(job, start));
-    for (const step of steps) await perform(referee, step);
+  async play({ job, habit, start, steps, hasTwoComputers }: NameSequence): Promise<void> {
+    // A snapshot has no database, so two computers begin with the first step.
+    const stage = hasTwoComputers ? 0 : start;
+    const database = hasTwoComputers ? await this.#newDatabase() : undefined;
+    const referee = new NameReferee(await this.#worldAt(job, stage), database);
+    for (const step of [...JOBS[job].recipe.slice(stage, start), ...steps]) await perform(referee, step);
+    referee.computers.briefShift = null;
     await followScreens(referee, habit);
   }
 
-  remove(): void {
+  async remove(): Promise<void> {
     this.#snapshots.remove();
+    await this.#server?.close();
+  }
+
+  async #newDatabase(): Promise<string> {
+    this.#server ??= await PostgresServer.start();
+    return (await this.#server.createDatabase()).url();
   }
 
   /** Returns the world after so many steps of the recipe. */
@@ -52,9 +65,11 @@ export class NamePlayer {
 async function perform(referee: NameReferee, step: string): Promise<void> {
   referee.fixture.transcript.push(step);
   const operator = new Operator(referee);
-  if (isAccident(step)) await causeAccident(referee.world, step);
-  else if (step.startsWith('retire')) await operator.perform(step);
+  if (isAccident(step)) return await causeAccident(referee.world, step);
+  if (isEvent(step)) return causeEvent(referee, step);
+  if (/^(retire|rollback) /.test(step)) await operator.perform(step);
   else await operator.type('home', [...step.split(' '), ...(step === 'check' ? [] : ['--yes'])]);
+  referee.computers.briefShift = null;
 }
 
 async function newWorld(fixture: Fixture, job: JobName): Promise<World> {
@@ -66,7 +81,12 @@ async function newWorld(fixture: Fixture, job: JobName): Promise<World> {
   for (const kind of keys) await generateKey(world, 'source', kind, { label: labelOf(kind), id: KEYS[kind].id });
   if (hasKms) await prepareYubiHsm(world);
   else await fixture.asApplication('target', ['keys', 'hsm']);
-  if (JOBS[job].hasWaves) for (const old of world.oldKeys.slice(0, 1)) listKey(world, old, { wave: 'pilot' });
+  const { hasWaves, hasRowStatements }: Job = JOBS[job];
+  for (const old of world.oldKeys.slice(0, 1)) {
+    if (hasWaves) listKey(world, old, { wave: 'pilot' });
+    if (hasRowStatements) stateInRow(world, old);
+  }
+  if (hasRowStatements) facts.elsewhere = null;
   if (dataKey !== undefined) {
     facts.file = { key: keys.indexOf(dataKey), cell: labelOf(dataKey) };
     writeManifest(world);

@@ -1,17 +1,22 @@
 /** Answers the screens about names as an operator does: with the tools of the devices, and in the papers. */
 import { rmSync } from 'node:fs';
-import type { Operator } from '../operator.ts';
+import { type Operator, wordsOf } from '../operator.ts';
+import { STATEMENT } from '../papers.ts';
 import { KEYS } from '../themes.ts';
 import { renameOldKey } from './accidents.ts';
+import { newLabelFor } from './applications.ts';
+import type { Computers } from './computers.ts';
 import type { Habit } from './jobs.ts';
-import { aliasFor, changeTags, pointAlias } from './kms.ts';
-import { isSameName, type NamedKey, publicLabelFor } from './named-key.ts';
-import { listKey, writeManifest, writePapers } from './papers.ts';
+import { changeTags, pointAlias } from './kms.ts';
+import { isSameName, type Name, type NamedKey, publicLabelFor } from './named-key.ts';
+import { listKey, stateInRow, writeManifest, writePapers } from './papers.ts';
+import { hasStatement, newStatement } from './statements.ts';
 import { relabelPublicKey, switchOn } from './token.ts';
 import { isPair, type OldKey, standsFor, type World } from './world.ts';
 
 interface Scene {
   readonly world: World;
+  readonly computers: Computers;
   readonly operator: Operator;
   readonly habit: Habit;
   readonly screen: string;
@@ -27,15 +32,20 @@ interface Complaint extends Scene {
 type Remedy<Subject> = readonly [words: RegExp, act: (subject: Subject, match: RegExpExecArray) => string | null];
 
 const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
+const ADOPTION = /adopt that key with: (keyferry run .*?prefix=(\S+))/g;
 
 const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/keys\.csv:\d+|give it a row in keys\.csv/, correctList],
+  [/changed since the decision|leave\.csv(?::\d+|.*(?:fits|names|matches) (?:no|several))/, correctDecisions],
+  [/switch the uses on again with the tools of the device/, switchAllOn],
   [/give the row a label, an id and a class/, addIds],
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
   [/under "trust"|statement about trust/, stateTrust],
-  [/in other words|[Tt]ake step 2 again/, stateAgain],
+  [/in other words|[Tt]ake step 2 again|write a new statement into the input "unused"/, stateAgain],
+  [/column "?elsewhere|input "?elsewhere|statement "elsewhere"/, stateElsewhere],
+  [/correct the clock|make sure that the clock|CHECK THE CLOCK/, correctClock],
 ];
 
 const FOR_KEYS: readonly Remedy<Complaint>[] = [
@@ -43,9 +53,10 @@ const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/(alias\/\S+) on target names another key .*?point it to the key (\S+) again/, pointBack],
   [/(?:key|tag) (\S+) .*keyferry:given-up/, giveUp],
   [/it may be the .* under a new name, but it cannot prove that/, clearDoubt],
+  [/the (label|id) that its applications were given finds another key/, settleGivenName],
   [/new-label/, chooseName],
   [/rename (?:that key|one of them)/, renameRivals],
-  [/switch (?:these|the|its) uses on again/, switchOnAgain],
+  [/switch (?:these|the|its) uses on again|let it sign \(CKA_SIGN\) with the tool/, switchOnAgain],
 ];
 
 /** Returns false if the screen has asked for nothing that the operator can do. */
@@ -60,11 +71,22 @@ export async function applyRemedies(scene: Scene): Promise<boolean> {
   const steps = done.filter((step) => step !== null);
   world.fixture.transcript.push(...steps);
   writePapers(world);
-  const [rollback] = ROLLBACK.exec(screen) ?? [];
-  if (steps.length > 0 || rollback === undefined) return steps.length > 0;
-  await operator.type('home', rollback.split(' ').slice(1));
-  return true;
+  if (steps.length > 0) return true;
+  const command = adoptionOn(scene) ?? ROLLBACK.exec(screen)?.[0];
+  if (command !== undefined) await operator.type('home', wordsOf(command).slice(1));
+  return command !== undefined;
 }
+
+/** The operator adopts a key only if a forgotten run has generated it as the successor. */
+function adoptionOn({ world, screen }: Scene): string | undefined {
+  const offers = [...screen.matchAll(ADOPTION)];
+  const isOwn = (label: string | undefined): boolean =>
+    world.oldKeys.some((old) => old.name.label === label && hasForgottenSuccessor(world, old));
+  return offers.find(([, , label]) => isOwn(label))?.[1];
+}
+
+const hasForgottenSuccessor = (world: World, old: OldKey): boolean =>
+  world.facts.hasForgotten && world.onTarget(old).some((key) => isSameName(key, old.name));
 
 /** Takes the first remedy that a block of the plan or a row of the check offers for this key. */
 function answerFor(about: Omit<Complaint, 'line'>): string | null {
@@ -93,6 +115,33 @@ function correctList({ world }: Scene): string | null {
     'give each key a row with its present name',
     () => {
       for (const old of world.oldKeys) listKey(world, old);
+      for (const old of world.facts.oldKeys) if (old.isDeleted) world.facts.rows?.delete(world.indexOf(old));
+    },
+  );
+}
+
+/** Keeps each row under `leave` that has meant one key which still exists, and gives it the present name. */
+function correctDecisions({ world }: Scene): string | null {
+  const { facts } = world;
+  return changing(
+    () => facts.decisions.map(({ label, id }) => [label, id]),
+    'correct the list under leave',
+    () => {
+      facts.decisions = facts.decisions.flatMap(({ statement }) => {
+        const [first] = statement.keys;
+        const old = world.oldKeys.find((each) => world.indexOf(each) === first && world.onSource(each));
+        return old === undefined ? [] : { ...old.name, statement };
+      });
+    },
+  );
+}
+
+function switchAllOn({ world }: Scene): string | null {
+  return changing(
+    () => world.keys('source').map(({ uses }) => uses),
+    'switch on all old keys',
+    () => {
+      for (const key of world.keys('source')) switchOn(world.fixture.path('source'), key);
     },
   );
 }
@@ -151,9 +200,24 @@ function stateAgain({ world }: Scene): string {
   return 'make the statements again';
 }
 
+function stateElsewhere({ world }: Scene): string | null {
+  const { facts, fixture } = world;
+  const unstated = world.oldKeys.filter((old) => !hasStatement(world, old));
+  if (unstated.length === 0) return null;
+  if (facts.elsewhere === null) for (const old of unstated) stateInRow(world, old);
+  else facts.elsewhere = newStatement(`${STATEMENT} in note ${fixture.nextNumber()}`);
+  return `make a statement about the other data of ${unstated.map(({ name }) => name.label).join(' and ')}`;
+}
+
+function correctClock({ computers }: Scene): string | null {
+  if (computers.shift === 0) return null;
+  computers.shift = 0;
+  return 'correct the clock';
+}
+
 function consent({ world, habit }: Complaint): string | null {
-  if (habit !== 'consent' || world.facts.searchesById) return null;
-  world.facts.searchesById = true;
+  if (habit !== 'consent' || world.searchesById) return null;
+  world.facts.allowedLosses.add('name');
   return 'add name to allow_lost';
 }
 
@@ -180,13 +244,35 @@ function clearDoubt({ world, habit, old, line }: Complaint): string | null {
   return step;
 }
 
+/** Gives the name back to the copy or successor, or changes the applications to its present one. */
+function settleGivenName({ world, habit, old }: Complaint, [, part]: RegExpExecArray): string | null {
+  const { givenName } = old;
+  const keys = world.onTarget(old);
+  const isOfOther = (key: NamedKey): boolean =>
+    world.oldKeys.some((other) => other !== old && other.givenName && isSameName(key, other.givenName));
+  const own = keys.find((key) => !isOfOther(key));
+  if (own === undefined) return null;
+  if (habit !== 'rename' || givenName === undefined) {
+    listKey(world, old, { newLabel: own.label, newId: own.id });
+    old.givenName = { label: own.label, id: own.id };
+    return `change the applications of ${old.name.label} to ${own.label} (id ${own.id})`;
+  }
+  const [store, dir, field] = [world.store('target'), world.fixture.path('target'), part as keyof Name];
+  for (const key of world.keys('target').filter((each) => each[field] === givenName[field] && !standsFor(each, old)))
+    store.rename(dir, key, { ...key, [field]: world.newName('payments-aside')[field] });
+  store.rename(dir, own, { ...own, [field]: givenName[field] });
+  return `give the ${field} ${givenName[field]} back on the target`;
+}
+
 function chooseName(complaint: Complaint): string | null {
   const { world, habit, old, line } = complaint;
+  if (line.includes('adopt that key') && hasForgottenSuccessor(world, old)) return null;
   if (habit === 'rename' && line.includes('rename that key')) return null;
   // A block names only labels, which several old keys may share.
   if (world.onTarget(old).length > 0 && world.sharesLabel(old)) return null;
   const { label, id } = world.newName('payments-new');
   listKey(world, old, { newLabel: label, newId: world.hasKms ? '' : id });
+  old.givenName = undefined;
   return `give ${old.name.label} the new label ${label}`;
 }
 
@@ -197,7 +283,7 @@ function renameRivals({ world, old }: Complaint): string | null {
   const publicRivals = world.publicKeys('target').filter(({ label }) => label === old.publicLabel);
   const hasPublicLabel = ({ publicKey }: NamedKey): boolean => publicRivals.some(({ key }) => publicKey?.equals(key));
   const hasLabel = ({ label, publicKey }: NamedKey): boolean =>
-    label === (world.hasKms ? aliasFor(wanted) : wanted) && (publicKey !== null) === isPair(old);
+    label === newLabelFor(world, wanted) && (publicKey !== null) === isPair(old);
   const rivals = world.keys('target').filter((key) => !standsFor(key, old) && (hasLabel(key) || hasPublicLabel(key)));
   const dir = world.fixture.path('target');
   for (const key of rivals) {

@@ -6,22 +6,27 @@ import { MIGRATE_ALL } from '../themes.ts';
 import type { Habit } from './jobs.ts';
 import type { NameReferee } from './referee.ts';
 import { applyRemedies } from './remedies.ts';
+import { mayBeLeft } from './statements.ts';
 
 /** The longest way needs about half as many. */
 const MAX_ROUNDS = 12;
 const MAX_RETIREMENT_COMMANDS = 8;
+/** A more patient operator would just wait until a wrong date has passed. */
+const PATIENCE_MS = 150 * DAY_MS;
 
 export async function followScreens(referee: NameReferee, habit: Habit): Promise<void> {
   const { world } = referee;
   const operator = new Operator(referee);
+  const deadline = world.fixture.history.now + PATIENCE_MS;
   let last = '';
-  for (let round = 0; round < MAX_ROUNDS; round += 1) {
+  for (let round = 0; round < MAX_ROUNDS && world.fixture.history.now < deadline; round += 1) {
     const migrated = await operator.type('home', [...MIGRATE_ALL.split(' '), '--yes']);
     const checked = await operator.type('home', ['check']);
     const isRetiring = checked.code === 0 || /take step 2 of the retirement again/.test(checked.stdout);
     const screen = isRetiring ? await retire(referee, screenOf(checked)) : screenOf(migrated) + screenOf(checked);
-    if (world.keys('source').length === 0) return await referee.requireApplications(world.oldKeys, 'loss');
-    const hasActed = await applyRemedies({ world, operator, habit, screen });
+    const needed = world.oldKeys.filter((old) => !mayBeLeft(world, old));
+    if (!needed.some((old) => world.onSource(old))) return await referee.requireApplications(needed, 'loss');
+    const hasActed = await applyRemedies({ world, computers: referee.computers, operator, habit, screen });
     if (!hasActed && screen === last) break;
     last = screen;
   }

@@ -1,17 +1,20 @@
-/** Plays the same generated sequences about names in every run. */
+/** Plays the same generated sequences in every run. KEYFERRY_SEARCH_COUNT is their number in each setting. */
 import fc from 'fast-check';
-import { afterAll, it } from 'vitest';
+import { afterAll, describe, it } from 'vitest';
 import { SEED } from '../../support/runner/seed.ts';
-import { nameSequences } from './generator.ts';
+import { SETTINGS } from './generator.ts';
 import { NamePlayer } from './player.ts';
+
+const COUNT = Number(process.env.KEYFERRY_SEARCH_COUNT ?? 100);
 
 const player = new NamePlayer();
 afterAll(() => player.remove());
 
-// With a bias, the first sequences would prefer the first choices of the generator.
-const sequences = fc.sample(nameSequences(), { seed: SEED, numRuns: 200, unbiased: true });
-
-it.each(sequences.map((sequence) => [JSON.stringify(sequence), sequence] as const))(
-  'leads each application to its key in sequence %# %s',
-  (_text, sequence) => player.play(sequence),
-);
+for (const [setting, generate] of Object.entries(SETTINGS))
+  describe(`with ${setting}`, () => {
+    // With a bias, the first sequences would prefer the first choices of the generator.
+    const sequences = fc.sample(generate(), { seed: SEED, numRuns: COUNT, unbiased: true });
+    for (const [index, sequence] of sequences.entries())
+      it(`leads each application to its key in sequence ${index} ${JSON.stringify(sequence)}`, () =>
+        player.play(sequence));
+  });

@@ -1,11 +1,14 @@
 /** What has really happened to the keys and their names. Nothing in it comes from an answer of keyferry. */
 import { existsSync } from 'node:fs';
 import type { Device, Fixture } from '../fixture.ts';
+import { STATEMENT } from '../papers.ts';
 import type { StoreKind } from '../stores.ts';
 import { KEYS, type KeyName } from '../themes.ts';
 import { kms } from './kms.ts';
 import { isSameName, type Name, type NamedKey, type NamedStore, type PublicKey } from './named-key.ts';
+import type { Decision, Statement } from './statements.ts';
 import { token } from './token.ts';
+import type { Waiting } from './waiting-time.ts';
 import { yubiHsm } from './yubihsm.ts';
 
 /** A key of the old device. Applications need it until an accident deletes it, and also after its retirement. */
@@ -20,6 +23,11 @@ export interface OldKey {
   pkcs11Label?: string;
   /** The materials of the keys that keyferry has generated for it. */
   readonly successors: string[];
+  /** The number of these that the state directory has lost, and that have another name than the next one. */
+  forgottenSuccessors: number;
+  /** The name with which its copy or successor has arrived. Its applications keep it. */
+  givenName?: Name | undefined;
+  readonly waiting: Waiting;
   isDeleted: boolean;
 }
 
@@ -30,6 +38,8 @@ export interface Row {
   wave: string;
   newLabel: string;
   newId: string;
+  /** The cell in the column `elsewhere`. */
+  statement: Statement | null;
 }
 
 /** It is plain data, so that a snapshot can keep it. */
@@ -47,8 +57,16 @@ export interface Facts {
   trusted: readonly string[];
   /** Tells the statements of the operator apart. */
   ticket: number;
-  /** True if the input `allow_lost` has `name`. */
-  searchesById: boolean;
+  /** The input `allow_lost`. With `name`, all applications search by id. */
+  readonly allowedLosses: Set<string>;
+  /** The input `elsewhere`. Null if the rows have the statements. */
+  elsewhere: Statement | null;
+  /** The rows under `leave`. */
+  decisions: readonly Decision[];
+  /** True if the state directory has returned to an earlier state. */
+  hasForgotten: boolean;
+  /** Maps each run to the time that its computer has shown. */
+  readonly dates: Map<string, number>;
 }
 
 export const newFacts = (): Facts => ({
@@ -59,7 +77,11 @@ export const newFacts = (): Facts => ({
   file: null,
   trusted: [],
   ticket: 0,
-  searchesById: false,
+  allowedLosses: new Set(),
+  elsewhere: { text: STATEMENT, keys: new Set(), boundAt: null },
+  decisions: [],
+  hasForgotten: false,
+  dates: new Map(),
 });
 
 const STORES: Partial<Record<StoreKind, NamedStore>> = { pkcs11: token, yubihsm: yubiHsm, kms };
@@ -77,7 +99,11 @@ export class World {
     return this.fixture.kindOf('target') === 'kms';
   }
 
-  /** The old keys that applications need. */
+  get searchesById(): boolean {
+    return this.facts.allowedLosses.has('name');
+  }
+
+  /** The old keys that no accident has deleted. */
   get oldKeys(): readonly OldKey[] {
     return this.facts.oldKeys.filter(({ isDeleted }) => !isDeleted);
   }
@@ -106,8 +132,12 @@ export class World {
     return this.keys('target').filter((key) => standsFor(key, old));
   }
 
+  indexOf(old: OldKey): number {
+    return this.facts.oldKeys.indexOf(old);
+  }
+
   rowOf(old: OldKey): Row | undefined {
-    return this.facts.rows?.get(this.facts.oldKeys.indexOf(old));
+    return this.facts.rows?.get(this.indexOf(old));
   }
 
   sharesLabel(old: OldKey): boolean {

@@ -83,8 +83,9 @@ export const yubiHsm: NamedStore = {
   generate: (fixture, device, label, spec) => generateInYubiHsm(fixture.path(device), label, spec),
   restore: (dir) =>
     inState(dir, (state) => {
-      const { identity } = state;
+      const { identity, lastEntry } = state;
       if (identity === undefined) throw new Error(`${dir} holds no YubiHSM.`);
       state.commit([{ kind: 'identity', identity: { ...identity, serial: identity.serial + 1 } }]);
+      if (lastEntry !== undefined) state.commit([{ kind: 'log-read', number: lastEntry.number }]);
     }),
 };
