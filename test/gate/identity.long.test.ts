@@ -1,5 +1,5 @@
 /** A fact, a decision or a statement about one object never releases another one. */
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
@@ -101,7 +101,7 @@ describe('the statement in a row', () => {
     const fixture = await replaced();
     await rename(fixture, 'source', { previous: { LABEL: 'expired' }, current: { LABEL: 'previous' } });
     expect(await needed(fixture)).toEqual(['expired', 'previous']);
-    expect((await fixture.keyferry('check', '--explain', 'previous')).stdout).toContain('in other words');
+    expect((await fixture.keyferry('overview')).stdout).toContain('has taken the name of another one');
     const rows = 'expired,"its data was converted, says Ada"\nprevious,"so was this, says Ada"';
     fixture.write('keys.csv', ROWS.replace(/previous.*\ncurrent,/, rows));
     expect(await needed(fixture)).toEqual([]);
@@ -130,6 +130,39 @@ describe('the statement in a row', () => {
     writeFileSync(join(folder, name), '{"format":1,"total":2}\n');
     expect(await needed(fixture)).toEqual(['current', 'inbox', 'previous']);
   });
+});
+
+test('a statement about trust does not pass to the key that takes the label before either has a successor', async () => {
+  const fixture = new MigrationFixture();
+  await generateSecret(fixture, 'pilot');
+  await onToken(fixture, 'source', async (token) => {
+    for (const label of ['previous', 'current']) {
+      const name = { TOKEN: true, ID: label, LABEL: label };
+      await makeRsa(token, name, { ...name, EXTRACTABLE: false, SIGN: true, DECRYPT: false, UNWRAP: false });
+    }
+  });
+  const rows = 'label,wave,trust-statement\npilot,1,\nprevious,2,"nobody verifies its signatures, says Ada"\n';
+  fixture.write('keys.csv', `${rows}current,2,\n`);
+  fixture.describe('keys: keys.csv\ninputs: { without_csr: true }');
+  await fixture.migrate(0, '--wave', '1');
+  await rename(fixture, 'source', { previous: { LABEL: 'expired' }, current: { LABEL: 'previous' } });
+  fixture.write('keys.csv', `${rows}expired,2,"nobody verifies its signatures, says Ada"\n`);
+  await fixture.migrate(4, '--wave', '2');
+  expect(await needed(fixture)).toEqual(['previous']);
+});
+
+test('a rename that two computers have recorded counts once', async () => {
+  const fixture = new MigrationFixture();
+  await generateSecret(fixture, 'orders', FIXED);
+  fixture.describe('inputs: { elsewhere: "no data needs it, says Ada" }');
+  await fixture.migrate(0);
+  await rename(fixture, 'source', { orders: { LABEL: 'a' } });
+  const [own, other] = ['.keyferry', 'other'].map((name) => join(fixture.dir, name)) as [string, string];
+  cpSync(own, other, { recursive: true });
+  for (const home of [own, other]) await fixture.json(0, 'check', '--home', home);
+  cpSync(join(other, 'ledger'), join(own, 'ledger'), { recursive: true });
+  expect(readdirSync(join(own, 'ledger')).filter((name) => name.startsWith('renames-'))).toHaveLength(2);
+  expect(work(await fixture.migrate(0))).toEqual({});
 });
 
 test('a general statement does not pass to a key without a check value that takes the whole name of another', async () => {

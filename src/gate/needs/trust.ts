@@ -91,7 +91,9 @@ async function currentStatement(key: KeyAtRisk, statements: readonly Said[]): Pr
   if (statements.length === 0 || !context.mayUseKeys || question.expected !== undefined) return statements[0];
   const keys = await keysOf(key);
   let current: Said | undefined;
-  for (const statement of statements)
+  const isOwn = ({ name, text }: Said): boolean =>
+    name === undefined || context.ledger.isAbout({ name, text }, key.old.record);
+  for (const statement of statements.filter(isOwn))
     if (await context.ledger.project.bindTrust(statement, keys)) current ??= statement;
   return current;
 }

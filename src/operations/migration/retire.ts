@@ -251,7 +251,7 @@ function slowClockNotes({ positions }: Ledger): readonly string[] {
   const { laterDate } = positions.next().position;
   if (laterDate === undefined) return [];
   return [
-    `CHECK THE CLOCK: this computer has the date ${dayOf(Date.now())}, but keyferry has records from ${dayOf(laterDate)}. If the clock is slow, correct it before this step, or you will have to repeat it.`,
+    `CHECK THE CLOCK: this computer has the date ${dayOf(Date.now())}, but keyferry has records from ${dayOf(laterDate)}. If the clock is slow, correct it before this step. Otherwise those records have a wrong date, and this step is due again if that date comes before step 3.`,
   ];
 }
 

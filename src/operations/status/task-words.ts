@@ -199,23 +199,23 @@ function oldData(task: Task, migration: FollowedMigration): string {
   if (task.isAboutMacs) {
     const way =
       'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the input "elsewhere".';
-    return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${uselessStatement(migration)}`;
+    return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${uselessStatement(task, migration)}`;
   }
   const isUnlisted = !task.isDue && migration.manifests.length === 0;
   const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
-  return `${needInWords(task, migration)} ${waysForData(migration)}${options}`;
+  return `${needInWords(task, migration)} ${waysForData(task, migration)}${options}`;
 }
 
 function otherFormat(task: Task, migration: FollowedMigration): string {
   const ways = task.isDue
-    ? waysForData(migration)
+    ? waysForData(task, migration)
     : 'A spare copy on a second HSM (an escrow device) can. Without one, say in the input "elsewhere" that no such data exists.';
   return `${needInWords(task, migration)} ${ways}`;
 }
 
-function waysForData(migration: FollowedMigration): string {
+function waysForData(task: Task, migration: FollowedMigration): string {
   const { from, to, manifests } = migration;
-  const column = `${columnFor('elsewhere', migration)}${uselessStatement(migration)}`;
+  const column = `${columnFor('elsewhere', migration)}${uselessStatement(task, migration)}`;
   if (manifests.length > 0) {
     const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
     return `If ${lists} all of it, say so in the input "elsewhere".${column}`;
@@ -226,7 +226,9 @@ function waysForData(migration: FollowedMigration): string {
   return `List ${listing}. Then say in the input "elsewhere" that there is no other data.${column}`;
 }
 
-function uselessStatement(migration: FollowedMigration): string {
+function uselessStatement({ objects }: Task, migration: FollowedMigration): string {
+  if (objects.some(({ name }) => migration.choices.statementFor(name) !== undefined))
+    return ' The statement in a row does not cover a key that has taken the name of another one. Ask its owner, and write it again in other words.';
   if (migration.choices.statement === undefined) return refusedStatement(migration);
   return ' The present statement does not cover keys that are newer than it. Ask their owners, and write it again in other words.';
 }

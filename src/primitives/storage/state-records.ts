@@ -118,7 +118,7 @@ export const STATE_RECORDS = {
   'row-statements': {
     ...LEDGER,
     path: 'ledger/row-statements-*.jsonl',
-    holds: 'The key for which the statement in each row has first counted.',
+    holds: 'The key that each statement in a row, or about trust, has named at its first check.',
     ifLost: 'A statement applies to the key that has the name in its row at the next check.',
   },
   decisions: {

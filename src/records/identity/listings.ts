@@ -39,33 +39,33 @@ export interface NamedObject {
 export async function replaceListing(
   home: string,
   head: RecordHead,
-  { keys, lines }: { readonly keys: Iterable<Key>; readonly lines: Iterable<RecordLine> },
+  { keys, lines }: { readonly keys: readonly Key[]; readonly lines: Iterable<RecordLine> },
 ): Promise<void> {
   const hash = createHash('sha256');
-  const names = new Set<string>();
-  for (const { locator } of keys) names.add(locatorName(locator));
-  for (const name of names) hash.update(`${name}\n`);
+  for (const { locator } of keys) hash.update(`${locatorName(locator)}\n`);
   const namesDigest = hash.digest('hex').slice(0, 16);
   const path = ledgerPath(home, head.kind, head.device.serial);
   // The commands that read the ledger report a damaged record.
   const earlier = (await pathExists(path)) ? await readRecord(path).catch(operatorError) : undefined;
   if (earlier !== undefined && !(earlier instanceof Error) && earlier.head.namesDigest !== namesDigest)
-    await keepNames(home, path, names);
-  names.clear();
+    await keepNames(home, path, new Set(keys.map(({ locator }) => locatorName(locator))));
   await writeRecord(home, { ...head, namesDigest }, lines);
 }
 
 async function keepNames(home: string, path: string, present: ReadonlySet<string>): Promise<void> {
   const listed: ListedName[] = [];
+  const hash = createHash('sha256');
   try {
-    for await (const each of namesIn(path)) listed.push(each);
+    for await (const each of namesIn(path)) {
+      listed.push(each);
+      hash.update(`${each.name} ${each.kcv}\n`);
+    }
   } catch (error) {
     operatorError(error);
   }
   if (listed.every(({ name }) => present.has(name))) return;
   const head = { format: STATE_RECORDS.listing.version, total: listed.length };
-  const kept = ledgerPath(home, 'listing', listed.map(({ name, kcv }) => `${name} ${kcv}`).join());
-  await writeLines(kept, 'The names of the keys', head, listed);
+  await writeLines(ledgerPath(home, 'listing', hash.digest('hex')), 'The names of the keys', head, listed);
 }
 
 async function* namesIn(path: string): AsyncIterable<ListedName> {

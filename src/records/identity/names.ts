@@ -24,9 +24,11 @@ export interface Rename {
   readonly kcv: string | null;
   /** A rank. The records before it have the former name. */
   readonly at: number;
+  /** The rank of the newest rename that its writer had read. Releases up to 0.7.0 have not recorded that. */
+  readonly after?: number | undefined;
   /**
    * The rank of the rename by which another key has taken the former name before this key gave its proof, or null if
-   * none has. Releases up to 0.7.0 have not recorded that.
+   * none has. Those releases lack it too.
    */
   readonly displacedAt?: number | null | undefined;
   /** Set if earlier records under the new name are about this very key, which had a provisional id in them. */

@@ -33,7 +33,18 @@ export async function readRenames(home: string, onError: (error: unknown) => und
   for (const path of await pathsOf(home, ['renames']))
     for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
   const all = await withoutMistakes(home, [...renames.values()]);
-  return all.map(withJoin).sort((a, b) => a.at - b.at);
+  return withoutRepetitions(all.map(withJoin).sort((a, b) => a.at - b.at));
+}
+
+/** Two computers can notice one rename before either has read the record of the other. The first record counts. */
+function withoutRepetitions(renames: readonly Rename[]): readonly Rename[] {
+  const ranks = new Map<string, number>();
+  return renames.filter(({ from, to, at, after = at, isOtherKey }) => {
+    const change = `${locatorName(from)} ${locatorName(to)}`;
+    const isRepeated = !isOtherKey && (ranks.get(change) ?? 0) > after;
+    if (!isRepeated) ranks.set(change, at);
+    return !isRepeated;
+  });
 }
 
 /** Releases up to 0.7.0 have taken a key for its deleted duplicate. A listing that shows both refutes such a rename. */

@@ -1,6 +1,6 @@
 /**
- * Binds the statement in a row of the list of keys to the object for which it has first counted. A key that takes the
- * name of that object inherits nothing. A statement with another text is a new one.
+ * Binds a statement that names its key, such as the one in a row, to the object that had this name when keyferry first
+ * read it. A key that takes the name later inherits nothing. A statement with another text is a new one.
  */
 import { createHash } from 'node:crypto';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -46,7 +46,7 @@ export class RowStatements {
       for (const path of await recordPaths(folder, ['row-statements'])) await this.#readFile(path).catch(onError);
   }
 
-  /** False if the statement has counted for other objects of this device, and not for this one. */
+  /** False if the statement is bound to other objects of this device, and not to this one. */
   covers(statement: RowStatement, key: Key): boolean {
     const bindings = this.#bindingsOf(statement, key);
     return (

@@ -4,7 +4,7 @@
  */
 
 import type { ManifestRows } from '../../device/built-in/file-states.ts';
-import type { Locator, NewName } from '../../primitives/keys/key-record.ts';
+import type { NewName } from '../../primitives/keys/key-record.ts';
 import type { NamedObject } from '../plans/key-list.ts';
 
 /** The inputs with which people let keys go. */
@@ -30,9 +30,9 @@ export interface TrustStatement {
   readonly text: string;
 }
 
-/** The cell of a row in the column `elsewhere`. */
+/** A statement that names its key: a cell in the column `elsewhere`, or a statement about trust. */
 export interface RowStatement {
-  /** The label in the row, or its id if it has no label, in the form of keys/key-name.ts. */
+  /** The label by which it names the key, or else the id. */
   readonly name: string;
   readonly text: string;
 }
@@ -111,7 +111,7 @@ export interface Choices extends Omit<Consent, 'trust'> {
   /** Returns the cell in the column `kms-key` of the row of this key. */
   preparedCellOf(key: NamedObject): string | undefined;
   /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
-  statementFor(key: Locator): RowStatement | undefined;
+  statementFor(key: NamedObject): RowStatement | undefined;
   /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */
   trustIn(key: NamedObject): readonly TrustStatement[];
   /** Returns null unless the list under `leave` has this key, or cannot be read. */

@@ -32,7 +32,7 @@ import { RowStatements } from '../identity/row-statements.ts';
 import { isAtLeast, type Moment, outranks, rankOf } from '../order/moment.ts';
 import { Positions } from '../order/positions.ts';
 import { namedKey } from '../plans/key-list.ts';
-import type { Choices, CurrentMigration, TrustStatement } from './current-migration.ts';
+import type { Choices, CurrentMigration, RowStatement, TrustStatement } from './current-migration.ts';
 import type { KeyEntry, KeyView, ObjectEntry } from './entry.ts';
 import type { Dated, LoggedStatement, NamedDevice, Witness } from './facts.ts';
 import { Folders } from './folders.ts';
@@ -189,9 +189,16 @@ export class Ledger {
   /** Records renames that devices have just proven. The records before `moment` have the former names. */
   async follow(found: readonly FoundRename[], moment?: Moment): Promise<void> {
     if (found.length === 0) return;
-    const at = rankOf(moment ?? this.positions.next());
+    const [at, after] = [rankOf(moment ?? this.positions.next()), this.names.newestAt];
     const bare = (key: Locator): Locator => locatorIn(locatorName(key));
-    const renames = found.map((each) => ({ displacedAt: null, ...each, from: bare(each.from), to: bare(each.to), at }));
+    const renames = found.map((each) => ({
+      displacedAt: null,
+      ...each,
+      from: bare(each.from),
+      to: bare(each.to),
+      at,
+      after,
+    }));
     await this.project.recordRenames(renames);
     this.keyObjects.rename(renames);
     [this.#pairs, this.#oldest, this.#origins, this.#predecessors] = [undefined, undefined, undefined, undefined];
@@ -366,7 +373,12 @@ export class Ledger {
   /** Returns the statement in the row of the key, unless it was made about another key with that name. */
   rowStatementOf(key: AskedKey, choices: Choices): string | undefined {
     const statement = choices.statementFor(namedKey(key));
-    return statement && this.rowStatements.covers(statement, statedKey(key)) ? statement.text : undefined;
+    return statement && this.isAbout(statement, key) ? statement.text : undefined;
+  }
+
+  /** False if the statement was made about another key with the name of this one. */
+  isAbout(statement: RowStatement, key: AskedKey): boolean {
+    return this.rowStatements.covers(statement, statedKey(key));
   }
 
   /** A general statement covers only the keys that existed when keyferry first read it. */
@@ -384,9 +396,10 @@ export class Ledger {
     for (const statement of general)
       if (statement !== undefined) await recordFirstReading(home, { serial, statement, rank }, keys);
     const stated = this.consentsOf(serial).flatMap((choices) =>
-      (choices.keys === undefined ? [] : keys).flatMap((key) => {
-        const statement = choices.statementFor(namedKey(key));
-        return statement === undefined ? [] : [[statement, statedKey(key)] as const];
+      keys.flatMap((key) => {
+        const aboutData = choices.keys === undefined ? undefined : choices.statementFor(namedKey(key));
+        const aboutTrust = key.class === 'private' ? choices.trustIn(namedKey(key)) : [];
+        return [aboutData ?? [], aboutTrust].flat().map((statement) => [statement, statedKey(key)] as const);
       }),
     );
     await this.rowStatements.bind(home, stated, rank);
