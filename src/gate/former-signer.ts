@@ -7,10 +7,10 @@ import { conventionsOf } from '../device/conventions.ts';
 import { onCode, readIfThere, refOn } from '../device/proof/material.ts';
 import { usesIn } from '../primitives/keys/key-record.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
-import { isSigner } from '../records/ledger/trust-rule.ts';
 import type { KeyAtRisk } from './at-risk.ts';
 import { type CopyState, valueIn } from './copy/description.ts';
 import type { OldKey } from './old-key.ts';
+import { isSigner } from './trust-rule.ts';
 
 export async function hasEverSigned({ context, old, copy }: KeyAtRisk): Promise<boolean> {
   if (isSigner(old.record.class, old.uses)) return true;

@@ -11,7 +11,8 @@
  * | at-risk.ts, substitute.ts, find-substitute.ts | how the gate finds a copy or successor |
  * | copy/description.ts | what the needs can ask about it |
  * | examine-copy.ts | what a receipt says about a copy at another site |
- * | needs/ | what meets each need |
+ * | needs/ | what meets each need, what foresees it, and what settles it |
+ * | assessment/ | what the records alone say about a key, for screens and plans |
  *
  * If a device call fails, the gate throws the error and gives no answer.
  */

@@ -153,7 +153,13 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the overview does not mention files that only an old key reads',
-    replacements: [['operations/status/open-objects.js', "openData: objectionOf('open-data'),", '']],
+    replacements: [
+      [
+        'gate/assessment/open-keys.js',
+        'finding !== undefined &&',
+        "finding !== undefined && finding !== 'open-data' &&",
+      ],
+    ],
     sequence: { theme: 'data', victim: 'fixed-hmac', start: 2, steps: ['rollback reencrypt-data', STEP_1] },
     violation: /^false-overview/,
   },

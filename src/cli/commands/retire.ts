@@ -1,8 +1,8 @@
 /** The command `retire` takes one step of the retirement, with the screens of `migrate`. */
 
+import type { RetirementStep } from '../../gate/assessment/retirement.ts';
 import { type RetireOptions, retire as retireKeys } from '../../operations/migration/retire.ts';
 import type { MigrationDocument } from '../../operations/report/documents.ts';
-import type { RetirementStep } from '../../operations/status/retirement.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Shell } from '../shell.ts';

@@ -3,11 +3,12 @@
  * command.
  */
 
+import type { Place } from '../../gate/assessment/assessed-key.ts';
 import { openWorkJson, withCarried } from '../../operations/report/open-work-json.ts';
 import { overviewJson, placeRows } from '../../operations/report/overview-parts.ts';
 import type { Concern } from '../../operations/status/concern.ts';
 import { type Overview, placeWords, RETIRED_WORDS } from '../../operations/status/overview.ts';
-import { PLACES, type Place } from '../../operations/status/places.ts';
+import { PLACES } from '../../operations/status/places.ts';
 import { nextArguments } from '../../operations/status/standing.ts';
 import { needsPeople } from '../../operations/status/tasks.ts';
 import { count, quantity } from '../../primitives/encoding/quantities.ts';

@@ -13,6 +13,7 @@ import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import type { UnusedStatement } from '../../records/ledger/facts.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import type { Remedies } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { encryptingPublicKeys } from '../encrypting-public-keys.ts';
 import { reversedDirection, useOfCopies } from '../used-copies.ts';
@@ -94,3 +95,6 @@ async function stillHolds(key: KeyAtRisk, stated: UnusedStatement): Promise<Answ
   if (isSame === null && kind !== 'check') return open('in-use', UNIDENTIFIED);
   return isRemoved ? notConcerned('not-stated') : met(stays.statement(stated.text));
 }
+
+/** The task for a key that is still in use belongs to its retirement, and comes when the key needs nothing else. */
+export const APPLICATION_REMEDIES: Remedies = { 'in-use': () => 'compare' };

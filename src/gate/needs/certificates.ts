@@ -2,8 +2,21 @@
 
 import { relative } from 'node:path';
 import type { OtherObject } from '../../device/adapter.ts';
-import { changesInWords, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
+import {
+  allowedChanges,
+  changesInWords,
+  isAllowedChange,
+  sortedChanges,
+} from '../../primitives/keys/certificate-changes.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import {
+  type Dossier,
+  everUsesOf,
+  type Forecast,
+  type Prospect,
+  type Remedies,
+  unlessAnswered,
+} from '../assessment/dossier.ts';
 import { asksForParts, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import type { Judged } from '../certificate-folder.ts';
 import type { Certificates, CopyDescription, CountedDemand } from '../copy/description.ts';
@@ -146,4 +159,32 @@ export function proofOf(
   what: string,
 ): Proof {
   return isStored || file === undefined ? stays.shownBy(successor, what) : stays.certificateFile(file.path);
+}
+
+export function foreseeCertificates(key: Dossier, prospect?: Prospect): Forecast {
+  const { view, ledgerEntry: entry, isCertified } = key;
+  if (!key.isReplaced) return {};
+  if (key.arrival !== null) {
+    const isNeeded = isCertified !== false || entry?.objection?.changed !== undefined;
+    return { finding: isNeeded && entry?.certificate?.isMissing ? 'uncertified' : undefined };
+  }
+  if (prospect === undefined || view.locator.class !== 'private') return {};
+  const { subject, without_csr: withoutRequest } = prospect.choices.inputs;
+  const lacksSubject = view.uses.includes('sign') && isCertified === false && !subject && withoutRequest !== 'true';
+  return { asks: { subject: lacksSubject && { isDue: true }, certificates: isCertified === true } };
+}
+
+export const CERTIFICATE_REMEDIES: Remedies = {
+  uncertified({ changed }, prospect) {
+    if (changed === undefined) return 'certificates';
+    const isAccepted = changed.every((name) => isAllowedChange(name, allowedChanges(prospect.choices.inputs)));
+    return unlessAnswered('changed-certificates', isAccepted, prospect);
+  },
+};
+
+/** True if the successor can sign a CSR. In a key service, it has only the one usage that its run has chosen. */
+export function signsRequest(key: Dossier): boolean {
+  if (key.ledgerEntry?.hasRequest) return true;
+  const usage = key.ledgerEntry?.successor?.by.inputs?.usage;
+  return everUsesOf(key).includes('sign') && usage !== 'ENCRYPT_DECRYPT' && usage !== 'KEY_AGREEMENT';
 }

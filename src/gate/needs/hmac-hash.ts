@@ -1,7 +1,9 @@
 /** On some devices, an HMAC key computes one hash for ever. That must be the hash which the applications use. */
+
 import { HASH_SETTINGS, type HashChoice, hashInWords, isHmacKey, namedHash } from '../../primitives/keys/hmac-hash.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { type Dossier, type Forecast, type Remedies, unlessAnswered } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import type { CopyDescription } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
@@ -47,3 +49,12 @@ function choiceFor({ context, question, old }: KeyAtRisk, { holder }: CopyDescri
     input: question.hmacHash ?? written ?? arrival?.by.hmacHash,
   };
 }
+
+export const foreseeHash = ({ lacksHash = false }: Dossier): Forecast => ({ asks: { 'guessed-hash': lacksHash } });
+
+export const HASH_REMEDIES: Remedies = {
+  'guessed-hash'(_objection, prospect) {
+    const { choices, name } = prospect;
+    return unlessAnswered('guessed-hash', (choices.listedHashOf(name) ?? choices.hmacHash) !== undefined, prospect);
+  },
+};

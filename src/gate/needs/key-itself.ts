@@ -1,10 +1,14 @@
 /** An old key needs a compared copy or a successor. A copy that is taken back needs its source. */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import { materialOf, oldKeyHas, readIfThere } from '../../device/proof/material.ts';
 import { ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
+import { hasName } from '../../primitives/keys/key-name.ts';
 import type { AttributeName, KeyRecord } from '../../primitives/keys/key-record.ts';
 import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import type { Dossier, Forecast, Remedies, Remedy } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { renamingOf } from '../name-owner.ts';
 import { whyUnadopted } from '../unadopted-successor.ts';
@@ -85,3 +89,20 @@ async function isClosedFolder({ context, question: { opener } }: CopyAtRisk, fol
   if ((await readIfThere(holder, opener)) === null) return true;
   return Buffer.compare(await holder.device.publicKey(opener), needed) !== 0;
 }
+
+/** The row of a replaced key can name another successor. */
+export function foreseeKey({ ledger, view, ledgerEntry, arrival }: Dossier): Forecast {
+  const successor = arrival === 'replaced' ? ledgerEntry?.arrival?.locator : undefined;
+  const name = successor && ledger.namedSuccessorOf(namedKey(view));
+  return successor === undefined || name === undefined || hasName(successor, name) ? {} : { finding: 'unadopted' };
+}
+
+export const moveAgain: Remedy = (_objection, { name, choices, attempt }, key) => {
+  if (key?.isReplaced && choices.namedSuccessorOf(name) !== undefined) return 'rollover';
+  return attempt !== undefined || choices.whyLeft(name) !== null ? 'decision' : 'move';
+};
+
+export const KEY_REMEDIES: Remedies = {
+  'only-here': moveAgain,
+  unadopted: (_objection, { name, choices }) => (choices.namedSuccessorOf(name) === undefined ? 'compare' : 'rollover'),
+};

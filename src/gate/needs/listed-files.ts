@@ -3,8 +3,21 @@
  * listed-data.ts finds the files of a key, and tries their readers. It is loaded only if a list names files.
  */
 
+import { canReencryptFiles } from '../../device/migration-abilities.ts';
 import type { Finding } from '../../records/ledger/findings.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import type {
+  Dossier,
+  Forecast,
+  NeedTask,
+  OpenFiles,
+  Outlook,
+  Prospect,
+  Remedies,
+  Route,
+} from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk, type ObjectAtRisk } from '../at-risk.ts';
 import { type Copy, copiesOf } from '../find-substitute.ts';
 import type { FilesAnswer } from '../listed-data.ts';
@@ -53,3 +66,55 @@ function answerOf({ stays }: ObjectAtRisk, files: FilesAnswer, finding: Finding)
     ? notConcerned('no-listed-file')
     : met(stays.filesReadBy(read, sampled));
 }
+
+/** True if `migrate` must still re-encrypt the file. It does that even if the new device has a copy of the old key. */
+export const awaitsConversion = (file: ListedFile, ledger: Ledger, { from, to, manifests }: Route): boolean =>
+  file.place === 'old' &&
+  manifests.includes(file.manifest ?? '') &&
+  (ledger.isDataKey(file) || canReencryptFiles(from, to));
+
+export const NO_FILES: OpenFiles = { old: [], exposed: [], ready: [], hasAny: false };
+
+/**
+ * Nearly every HSM unwraps keys with AES key wrap and with RSA. A row without an algorithm is a CMS message, which uses
+ * RSA. Only the plan of the stage knows for sure, and it needs the successor.
+ */
+const KEY_WRAPS = /^(aes-kw|rsa-|$)/;
+
+export function openFilesOf({ ledger, view }: Dossier, { migration, forgottenCutOvers }: Outlook): OpenFiles {
+  if (!ledger.namesFiles) return NO_FILES;
+  const { from, to } = migration;
+  const isForgotten = ({ path, place }: ListedFile): boolean =>
+    place === 'old' && forgottenCutOvers?.has(path) === true;
+  const all = ledger.filesOf(view).map((file): ListedFile => (isForgotten(file) ? { ...file, place: 'ready' } : file));
+  const old = all.filter((file) => awaitsConversion(file, ledger, migration));
+  const canUnwrap = view.uses.includes('unwrap') || Boolean(migration.choices.inputs.allow_unwrap);
+  const staysInside = (file: ListedFile): boolean =>
+    ledger.isDataKey(file) && canReencryptFiles(from, to) && canUnwrap && KEY_WRAPS.test(file.algorithm);
+  return {
+    old,
+    exposed: old.filter((file) => !staysInside(file)),
+    ready: all.filter(({ place }) => place === 'ready'),
+    hasAny: all.length > 0,
+  };
+}
+
+export function foreseeFiles({ arrival }: Dossier, prospect?: Prospect): Forecast {
+  if (prospect === undefined) return {};
+  const { old, exposed, ready } = prospect.files;
+  return {
+    asks: {
+      plaintext: exposed.length > 0 && { isDue: arrival !== null, files: exposed },
+      'file-cut-over': old.length + ready.length > 0 && { isDue: ready.length > 0, files: [...old, ...ready] },
+    },
+  };
+}
+
+/** Returns null if the files wait for a consent. */
+export function taskOfFiles({ files: { old, exposed, ready }, attempt }: Prospect): NeedTask | null {
+  if (attempt !== undefined) return attempt.lacksOption ? null : 'decision';
+  if (old.length + ready.length === 0) return 'decision';
+  return exposed.length === 0 && old.length > 0 ? 'move' : null;
+}
+
+export const FILE_REMEDIES: Remedies = { 'unread-data': (_objection, prospect) => taskOfFiles(prospect) };

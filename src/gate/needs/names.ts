@@ -12,13 +12,16 @@
  * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an id that finds
  * another key, nor a second name, whose id would find nothing.
  */
+
 import { NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import { type Locator, labelText } from '../../primitives/keys/key-record.ts';
 import { type Answer, met, notConcerned, type Open, open } from '../answers.ts';
+import type { Remedies } from '../assessment/dossier.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, type Rival, valueIn } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
 import { missedApplicationName, otherOwnerOf } from '../name-owner.ts';
+import { moveAgain } from './key-itself.ts';
 
 const SOUGHT = { fact: 'which keys the label of a copy finds', finding: 'taken-name' } as const;
 const CONSENT = `if its applications search by id, add ${NAME_LOSS} to the input allow_lost`;
@@ -105,3 +108,5 @@ function takenName(copy: CopyDescription, rival: Exclude<Rival, { by: 'label-and
       `rename one of them with the tool of the device${copy.afterChange}`,
   );
 }
+
+export const NAME_REMEDIES: Remedies = { 'lost-name': moveAgain };

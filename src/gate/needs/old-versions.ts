@@ -8,10 +8,14 @@
  *
  * The statement `elsewhere` meets neither. A switch-off can be rolled back, so it does not ask this need.
  */
+
 import { hasRecordedName } from '../../device/built-in/file-record.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
+import { formsOfKey } from '../../primitives/keys/key-name.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
+import { consentWordsIn } from '../../records/plans/causes.ts';
 import { type Answer, met, notConcerned } from '../answers.ts';
+import { type Dossier, type Forecast, type Prospect, type Remedies, unlessAnswered } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import type { OldVersions } from '../old-versions.ts';
 import { hasCopy } from '../substitute.ts';
@@ -58,3 +62,24 @@ function whyLinked(versions: OldVersions): string {
     `replace that link before you delete NAME.original, or if nobody needs it, add ${versions.word} to the input allow_lost`
   );
 }
+
+/** A consent covers no later conversion. Only the proof knows whether it covers the finished ones. */
+export function foreseeOldVersions({ ledger, view: { locator } }: Dossier, prospect?: Prospect): Forecast {
+  if (prospect === undefined || !prospect.files.hasAny) return {};
+  const { old, ready } = prospect.files;
+  const hasConsent = prospect.choices.allowedLosses?.some((word) => word.startsWith('unconfirmed:'));
+  if (hasConsent && old.length + ready.length === 0) return {};
+  const lacksDigests = ledger
+    .manifestsOf(locator.serial)
+    .some((rows) => [...rows.namesOf(formsOfKey(locator))].some((name) => rows.namesWithoutDigest.has(name)));
+  return { asks: { 'old-versions': lacksDigests } };
+}
+
+export const OLD_VERSION_REMEDIES: Remedies = {
+  'old-version'({ cause }, prospect) {
+    // Applications can test the results only after the cut-over.
+    if (prospect.attempt?.lacksOption) return null;
+    const isAccepted = consentWordsIn(cause).every((word) => prospect.choices.allowedLosses?.includes(word));
+    return unlessAnswered('old-versions', isAccepted, prospect);
+  },
+};

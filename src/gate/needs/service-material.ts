@@ -2,7 +2,9 @@
  * A key service can lose imported material or let it expire, and never gives it back. So the material must stay
  * somewhere else, as an exportable copy or in a tried backup.
  */
+import { recordedConventions } from '../../device/migration-abilities.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import type { Dossier, Forecast, Prospect, Remedies } from '../assessment/dossier.ts';
 import { type KeyAtRisk, recordedSubstitute } from '../at-risk.ts';
 import { valueIn } from '../copy/description.ts';
 import {
@@ -61,3 +63,15 @@ async function stillNeeded(key: KeyAtRisk, { service, run }: Import): Promise<An
     end === undefined ? undefined : { code: 'expiry', at: end },
   );
 }
+
+export function foreseeMaterial({ arrival, isReplaced }: Dossier, prospect?: Prospect): Forecast {
+  if (prospect === undefined || arrival !== null || isReplaced || prospect.choices.escrow !== undefined) return {};
+  return { asks: { 'escrow-device': recordedConventions(prospect.to).mayLoseImports === true } };
+}
+
+export const MATERIAL_REMEDIES: Remedies = {
+  'service-need'(_objection, { choices, attempt }) {
+    if (choices.escrow === undefined) return 'escrow-device';
+    return attempt === undefined ? 'escrow' : 'decision';
+  },
+};

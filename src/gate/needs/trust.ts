@@ -8,20 +8,22 @@
  *
  * A statement holds only for the old key and the successor for which it has first counted.
  */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import { onCode } from '../../device/proof/material.ts';
 import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import type { TrustStatement } from '../../records/ledger/current-migration.ts';
 import type { Said, TrustedKeys } from '../../records/ledger/trust-record.ts';
-import { needsTrustStatement, type SignerKind, signerKind } from '../../records/ledger/trust-rule.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { type Dossier, everUsesOf, type Forecast } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { valueIn } from '../copy/description.ts';
 import type { DeviceIndex } from '../device-index.ts';
 import { hasEverSigned } from '../former-signer.ts';
 import { hasCopy } from '../substitute.ts';
+import { isSigner, isTrustedDirectly, needsTrustStatement, type SignerKind, signerKind } from '../trust-rule.ts';
 import type { Proof } from '../what-stays.ts';
 import { proofOf } from './certificates.ts';
 
@@ -139,3 +141,20 @@ function whyAmbiguous({ name }: TrustStatement, { id }: KeyRecord): string {
   if (id !== '' && id !== name.toLowerCase()) return `${fact}; name this key by its id, "${id}"`;
   return `${fact}; use a label or id that only this key has, or the column trust-statement in a list of keys`;
 }
+
+/** A key of which nobody has read the certificates is asked about, but is not known to be open. */
+export function foreseeTrust(key: Dossier): Forecast {
+  const { ledger, view, ledgerEntry: entry } = key;
+  if (!key.isReplaced || view.locator.class !== 'private' || entry?.destroyed !== undefined) return {};
+  const isNamed = ledger.trustIn(namedKey(view)).length > 0;
+  const lacksStatement = !isNamed && isSigner(view.locator.class, everUsesOf(key)) && isTrustedDirectly(key);
+  const answer = entry?.trust;
+  // People can take a statement out of their migration again.
+  const isWithdrawn = answer?.statement !== undefined && !isNamed && ledger.choicesOf(view.locator.serial).length > 0;
+  const isOpen = answer === undefined ? lacksStatement === true : answer.isOpen || isWithdrawn;
+  return { finding: isOpen ? 'open-trust' : undefined, asks: { trust: lacksStatement !== false || isWithdrawn } };
+}
+
+/** True if people have written a statement that no check has refused. */
+export const hasNewStatement = ({ ledger, view, ledgerEntry }: Dossier): boolean =>
+  !ledgerEntry?.hasAmbiguousName && ledger.trustIn(namedKey(view)).length > 0;

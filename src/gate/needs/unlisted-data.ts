@@ -5,11 +5,16 @@
 
 import { carriesKeys } from '../../device/abilities.ts';
 import { changesFormat, conventionsOf, RSA_PADDINGS } from '../../device/conventions.ts';
+import { canSwitchOffKeys, readsOnlyOwnFormat } from '../../device/migration-abilities.ts';
 import { canReadData, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
-import { isOff } from '../../records/ledger/entry.ts';
-import { DATA_REASONS } from '../../records/plans/causes.ts';
+import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { isDataDone, type OldData } from '../../records/ledger/listed-files.ts';
+import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { DATA_REASONS, lacksCutOver } from '../../records/plans/causes.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
+import { type Dossier, everUsesOf, type Forecast, type Prospect, type Remedies } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { describedCopies } from '../copy/describe.ts';
 import { type CopyDescription, type Unknown, valueIn } from '../copy/description.ts';
@@ -19,6 +24,7 @@ import { Samples } from '../samples.ts';
 import type { FoundSubstitute } from '../substitute.ts';
 import { takenInWords } from '../weakness.ts';
 import type { Proof } from '../what-stays.ts';
+import { taskOfFiles } from './listed-files.ts';
 import { unreadableRun } from './readable-records.ts';
 
 export async function unlistedData(key: KeyAtRisk): Promise<Answer> {
@@ -60,12 +66,12 @@ const OUTDATED_DIRECTORY =
 function ofReplacedKey(key: KeyAtRisk): Answer {
   const { ledger } = key.context;
   const { record, entry, uses } = key.old;
-  const awaitsCutOver = entry !== undefined && ledger.awaitsCutOver(entry, record.versions);
+  const isWaiting = entry !== undefined && awaitsCutOver(ledger, entry, record.versions);
   if (!canReadData(record.class, uses))
-    return awaitsCutOver ? openData('rotated-since-replacement') : notConcerned('cannot-decrypt');
+    return isWaiting ? openData('rotated-since-replacement') : notConcerned('cannot-decrypt');
   const statement = statementFor(key);
   if (statement === null) return openData(hasOlderStatement(key) ? 'older-statement' : 'no-statement');
-  if (awaitsCutOver)
+  if (isWaiting)
     return openData(entry.isRotatedSinceCutOver(record.versions) ? 'rotated-since-cut-over' : 'no-cut-over');
 
   // The statement is about the data that no list names, so it is worthless if a list may be missing.
@@ -179,7 +185,7 @@ async function isSpare({ stays }: KeyAtRisk, copy: CopyDescription): Promise<boo
 const CIPHER_USES: readonly Usage[] = ['encrypt', 'decrypt', 'wrap', 'unwrap'];
 
 /** True for a key whose ciphertexts have a format that differs between devices. */
-export const isAesCipher = (type: string, uses: readonly Usage[]): boolean =>
+const isAesCipher = (type: string, uses: readonly Usage[]): boolean =>
   type === 'aes' && uses.some((use) => CIPHER_USES.includes(use));
 
 function hasOtherFormat(old: OldKey, ciphertextFormat: string | undefined): boolean {
@@ -215,4 +221,87 @@ async function readingCopy(key: KeyAtRisk, taken?: Usage): Promise<Proof | undef
     if (isKept) return stays.shownBy(copy, 'an exportable copy of it');
   }
   return undefined;
+}
+
+/**
+ * True for a replaced key of a migration that keyferry cannot switch off, until its applications have changed to the
+ * successor. That is when its listed files are put in place, or when `migrate --cut-over` says so for a key without.
+ * A rotation of the old key needs a new cut-over.
+ */
+export function awaitsCutOver(ledger: Ledger, entry: KeyEntry, versions = entry.versions): boolean {
+  const { locator, arrival, uses } = entry;
+  const adapter = ledger.devices.get(locator.serial)?.device.adapter ?? '';
+  if (arrival?.kind !== 'successor' || canSwitchOffKeys({ adapter })) return false;
+  if (ledger.migrationsOf(locator.serial).length === 0) return false;
+  if (entry.isRotatedSinceCutOver(versions)) return true;
+  if (entry.cutOver === arrival.by.run) return false;
+  // A plain run of commit-data records no version, so any later version may be newer than that cut-over.
+  const confirmed = entry.cutOverVersion ?? entry.replacedVersion;
+  if (confirmed !== undefined && versions !== undefined && versions.latest > confirmed) return true;
+  if (!canReadData(locator.class, uses)) return false;
+  const files = ledger.filesOf(entry);
+  return files.length === 0 || files.some(({ place }) => place !== 'in-place');
+}
+
+/** Returns the data that only this replaced key reads. Null if the key has no successor, or reads no data. */
+function oldDataOf(key: Dossier): (OldData & { readonly lacksCutOver: boolean }) | null {
+  const { ledger, ledgerEntry: own } = key;
+  // All versions of a key share one successor, which the ledger has under the oldest version.
+  const entry = own && key.arrival === 'replaced' ? (ledger.oldestOf(own) ?? own) : undefined;
+  if (entry?.arrival?.kind !== 'successor' || !canReadData(entry.locator.class, everUsesOf(key))) return null;
+  const [files, elsewhere] = [ledger.filesOf(entry), ledger.statementOf(entry)];
+  return { files, elsewhere, lacksCutOver: awaitsCutOver(ledger, entry) };
+}
+
+/**
+ * Returns the data that may still need this replaced key, or null if none does: the key has a copy or reads no data,
+ * or all listed files are in place and somebody has said that nothing else needs it.
+ */
+export function openDataOf(key: Dossier): OldData | null {
+  const data = oldDataOf(key);
+  return data === null || (isDataDone(data) && !data.lacksCutOver) ? null : data;
+}
+
+export function foreseeData(key: Dossier, prospect?: Prospect): Forecast {
+  if (!key.isReplaced) return foreseeFormat(key, prospect);
+  const finding = openDataOf(key) === null ? undefined : 'open-data';
+  const { ledger, view } = key;
+  if (prospect === undefined || !canReadData(view.locator.class, everUsesOf(key))) return { finding };
+  const data = oldDataOf(key) ?? {
+    elsewhere: ledger.statementOf(view),
+    lacksCutOver: !canSwitchOffKeys(prospect.from),
+  };
+  return { finding, asks: { data: data.elsewhere === null, 'cut-over': data.lacksCutOver && !prospect.files.hasAny } };
+}
+
+function foreseeFormat(key: Dossier, prospect: Prospect | undefined): Forecast {
+  const { ledger, view, ledgerEntry: entry } = key;
+  const isSeen = entry?.hasOtherFormat === true && entry.decision === undefined;
+  // An exportable copy on the escrow device can read the old data too.
+  const lacksReader =
+    prospect && readsOnlyOwnFormat(prospect.from, prospect.to) && prospect.choices.escrow === undefined;
+  const isExpected = key.lacksPadding || (lacksReader && isAesCipher(view.locator.type, everUsesOf(key)));
+  if (!(isSeen || isExpected) || ledger.statementOf(view) !== null) return {};
+  return { finding: isSeen ? 'other-format' : undefined, asks: { format: true } };
+}
+
+export const DATA_REMEDIES: Remedies = {
+  'open-data'({ file, cause, reason }, prospect, key) {
+    if (key === undefined) return 'decision';
+    const data = openDataOf(key);
+    const areInPlace = file === undefined && data?.files.every(({ place }) => place === 'in-place') === true;
+    if (areInPlace && data.elsewhere === null) return 'data';
+    if (lacksCutOver(cause) && prospect.files.ready.length === 0) return 'cut-over';
+    // Without a reason, the objection comes from the forecast, which has the statement and lacks the cut-over.
+    return areInPlace && reason === '' ? 'cut-over' : taskOfFiles(prospect);
+  },
+};
+
+/** For single playbooks: says what the data of a key with the finding `open-data` needs next. */
+export function stepForData(key: Dossier): 'switch-on' | 'convert' | 'commit' | 'list' | 'state' {
+  const files = openDataOf(key)?.files ?? [];
+  const isRetired = outOfService(key.ledgerEntry) !== undefined;
+  if (files.some(({ place }) => place === 'old')) return isRetired ? 'switch-on' : 'convert';
+  if (files.some(({ place }) => place === 'ready')) return 'commit';
+  return files.length === 0 && !key.ledger.files.hasLists && !isRetired ? 'list' : 'state';
 }

@@ -2,7 +2,9 @@
  * A row can name the wrong key, and only a conversion shows that. So an unconverted file needs every old key that could
  * decrypt it, unless a copy of that key could too. A switch-off can be rolled back, so it does not ask this need.
  */
+
 import { type Answer, met, notConcerned } from '../answers.ts';
+import type { Remedies } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { hasCopy } from '../substitute.ts';
 import { copiesToTry } from './listed-files.ts';
@@ -20,3 +22,7 @@ export async function untriedFiles(key: KeyAtRisk): Promise<Answer> {
   if (copy === undefined) return notConcerned('no-unconverted-file');
   return met(stays.seen(copy.holder, 'its copy, and opens a sample in the algorithm of these files'));
 }
+
+export const UNTRIED_FILE_REMEDIES: Remedies = {
+  'untried-data': (_objection, { attempt }) => (attempt?.lacksOption ? null : 'decision'),
+};

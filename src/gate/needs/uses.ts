@@ -11,6 +11,7 @@ import { FINDINGS } from '../../records/ledger/findings.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { switchingRuns, wayToSwitchOn } from '../../records/ledger/way-back.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
+import { type Remedies, unlessAnswered } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, valueIn } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
@@ -116,3 +117,11 @@ function usesOfSource({ context, stays, question, source }: CopyAtRisk): Answer 
 export function usesLostSince(planned: KeyRecord, now: KeyRecord): readonly Usage[] {
   return usesIn(planned.attributes).filter((use) => now.attributes[use] === false);
 }
+
+export const USE_REMEDIES: Remedies = {
+  'lost-use'({ lost }, prospect) {
+    if (lost === undefined) return 'decision';
+    const isAccepted = lost.every((use) => prospect.choices.allowedLosses?.includes(use));
+    return unlessAnswered('uses', isAccepted, prospect);
+  },
+};

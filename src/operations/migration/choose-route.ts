@@ -5,10 +5,13 @@
  */
 
 import { isKind } from '../../device/adapter.ts';
+import { dossierOf } from '../../gate/assessment/dossier.ts';
+import { foreseeKey } from '../../gate/needs/key-itself.ts';
 import { ROUTES, routesBetween } from '../../playbook/shipped.ts';
 import { replacingStageOf, STAGES } from '../../playbook/stages.ts';
 import { type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
+import { viewOf } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { keyIdInCell } from '../../records/ledger/prepared-keys.ts';
 import { type Listing, namedSuccessorIn, preparedCellIn } from '../../records/plans/key-list.ts';
@@ -149,7 +152,8 @@ function needsAnotherSuccessor(work: OpenMigration, key: SurveyedKey, ledger: Le
   const finding = entry.objection?.finding;
   const isWrong =
     finding === 'other-hash' || finding === 'other-usage' || asksForAnother(work, record, entry.successor);
-  return ledger.awaitsAdoption(entry) || (isWrong && record.versionOf === undefined);
+  const isUnadopted = foreseeKey(dossierOf(ledger, viewOf(record))).finding === 'unadopted';
+  return isUnadopted || (isWrong && record.versionOf === undefined);
 }
 
 /**

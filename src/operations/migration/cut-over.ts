@@ -2,6 +2,7 @@
  * Records that the applications have changed to the successors. On a device whose keys keyferry cannot switch off,
  * nothing else marks that moment, and the old keys can encrypt new data until then.
  */
+import { awaitsCutOver } from '../../gate/needs/unlisted-data.ts';
 import { canReadData, locatorName } from '../../primitives/keys/key-record.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -32,7 +33,7 @@ export async function recordCutOver(
       const line = lineOf(key, latest, ledger);
       if (line === null) continue;
       lines.push(line);
-      if (ledger.awaitsCutOver(key) || latest !== key.versions?.latest) stated += 1;
+      if (awaitsCutOver(ledger, key) || latest !== key.versions?.latest) stated += 1;
     }
     if (lines.length === 0 || (stated > 0 && (await agrees?.(stated)) === false)) continue;
     const head = {
@@ -57,7 +58,7 @@ function lineOf(key: KeyEntry, latestVersion: number | undefined, ledger: Ledger
   if (!canReadData(locator.class, uses) && !isRotated) return null;
   const files = ledger.filesOf(key);
   if (files.some(({ place }) => place !== 'in-place')) return null;
-  if (!ledger.awaitsCutOver(key) && latestVersion === key.cutOverVersion) return null;
+  if (!awaitsCutOver(ledger, key) && latestVersion === key.cutOverVersion) return null;
   return {
     key: { locator: { ...locator, fingerprint: null }, kind, kcv, exportable, uses, versions },
     isCertified: false,

@@ -4,17 +4,19 @@
  */
 
 import { recordedConventions } from '../../device/migration-abilities.ts';
+import { dossierOf } from '../../gate/assessment/dossier.ts';
+import { ONLY_HERE } from '../../gate/assessment/open-keys.ts';
+import { placesIn } from '../../gate/assessment/places.ts';
 import { willLackPadding } from '../../gate/copy/forecast.ts';
 import { isRsaCipher } from '../../gate/needs/unlisted-data.ts';
+import { needsTrustStatement } from '../../gate/trust-rule.ts';
 import { isHashGuessed } from '../../primitives/keys/hmac-hash.ts';
-import { locatorName, shownName, usesIn } from '../../primitives/keys/key-record.ts';
+import { locatorName, usesIn } from '../../primitives/keys/key-record.ts';
 import { viewOf } from '../../records/ledger/entry.ts';
-import { needsTrustStatement } from '../../records/ledger/trust-rule.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { futureTasks } from '../status/command-tasks.ts';
 import type { Context } from '../status/object-needs.ts';
-import { ONLY_HERE, type OpenObject, recordedObjects } from '../status/open-objects.ts';
-import { placesIn } from '../status/places.ts';
+import { type OpenObject, openKey, recordedObjects } from '../status/open-objects.ts';
 import type { Task } from '../status/tasks.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 import { type DeviceSurvey, workingKeysOf } from './survey/survey-device.ts';
@@ -36,18 +38,16 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: C
   for (const surveyed of survey.keys) {
     const { record } = surveyed;
     const fate = fateOf(surveyed);
-    const [name, entry] = [namedKey(record), ledger.find(record)];
-    if (fate === undefined || entry?.arrival !== undefined || migration.choices.whyLeft(name) !== null) continue;
+    const name = namedKey(record);
+    if (fate === undefined || migration.choices.whyLeft(name) !== null) continue;
     const hashes = { listed: migration.choices.listedHashOf(name), input: migration.choices.hmacHash };
-    const key = {
-      view: viewOf(record),
-      entry,
+    const key = dossierOf(ledger, viewOf(record), {
       isReplaced: fate === 'successor',
       isCertified: survey.certificates.has(locatorName(record.locator)),
       isTrustAnchor: anchors.has(record),
       lacksPadding: losesPadding && isRsaCipher(record.type, usesIn(record.attributes)),
       lacksHash: hasFixedPurpose && isHashGuessed(record, fate, hashes),
-    };
-    yield { name, label: shownName(record), hasArrived: false, objection: ONLY_HERE, key };
+    });
+    if (key.arrival === null) yield openKey(key, ONLY_HERE);
   }
 }

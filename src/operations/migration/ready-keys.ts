@@ -1,10 +1,18 @@
 /** Sorts the keys for which nothing but their retirement is left by the step that each needs next. */
-import type { KeyEntry, KeyView } from '../../records/ledger/entry.ts';
+
+import { type AssessedKey, assess } from '../../gate/assessment/assessed-key.ts';
+import { dossierOf } from '../../gate/assessment/dossier.ts';
+import {
+  encrypts,
+  isRetiredByStatement,
+  lacksUnusedStatement,
+  nextStepOf,
+  type RetirementStep,
+} from '../../gate/assessment/retirement.ts';
+import type { KeyView } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { FollowedMigration } from '../status/followed-migration.ts';
 import type { Context } from '../status/object-needs.ts';
-import { encrypts, nextStepOfSeen, nextStepOfWorking, type RetirementStep } from '../status/retirement.ts';
-import { isLeftAlone, isRetiredByStatement } from '../status/working-keys.ts';
 import type { Parts } from './result.ts';
 import type { Stage } from './stage.ts';
 
@@ -22,10 +30,8 @@ export class ReadyKeys {
     this.#ledger = ledger;
     this.#migration = migration;
     for (const key of keys) {
-      const entry = ledger.find(key);
-      if (entry !== undefined && isLeftAlone(entry, migration)) continue;
-      if (this.#isWorking(key)) this.#steps.set(key, nextStepOfWorking(entry));
-      else this.#steps.set(key, encrypting.has(key) ? 1 : nextStepOfSeen(key, entry));
+      const step = nextStepOf(dossierOf(ledger, key), migration);
+      if (step !== null) this.#steps.set(key, encrypting.has(key) && !this.#isWorking(key) ? 1 : step);
     }
   }
 
@@ -35,7 +41,7 @@ export class ReadyKeys {
 
   dueFor(step: RetirementStep, skipWait: boolean): readonly KeyView[] {
     const due = this.#upTo(step).filter((key) => !this.#isBehind(key, step, skipWait));
-    return step === 2 ? due.filter((key) => !this.#lacksStatement(key)) : due;
+    return step === 2 ? due.filter((key) => !lacksUnusedStatement(dossierOf(this.#ledger, key), this.#migration)) : due;
   }
 
   /** Returns the keys that wait for an earlier step, and stay out of the plan. */
@@ -53,8 +59,8 @@ export class ReadyKeys {
     return { unused: keys.some((key) => this.#isWorking(key)) ? (this.#migration.choices.unused ?? '') : '' };
   }
 
-  entriesOf(keys: readonly KeyView[]): readonly KeyEntry[] {
-    return keys.flatMap((key) => this.#ledger.find(key) ?? []);
+  assessed(keys: readonly KeyView[]): readonly AssessedKey[] {
+    return keys.flatMap((key) => assess(this.#ledger, key) ?? []);
   }
 
   get standing(): Omit<NonNullable<Parts['standing']>, 'destroyed' | 'stillNeeded'> {
@@ -78,14 +84,7 @@ export class ReadyKeys {
     return step === 2 ? encrypts(key.uses) : skipWait;
   }
 
-  #lacksStatement(key: KeyView): boolean {
-    if (!this.#isWorking(key)) return false;
-    return (
-      this.#migration.choices.unused === undefined || this.#ledger.find(key)?.objection?.needsNewStatement === true
-    );
-  }
-
   #isWorking(key: KeyView): boolean {
-    return isRetiredByStatement(key, this.#migration);
+    return isRetiredByStatement({ view: key }, this.#migration);
   }
 }

@@ -1,6 +1,8 @@
 /** Takes one step of the retirement for the keys of a migration that the check has cleared. */
 
 import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { destroyingRuns } from '../../gate/assessment/places.ts';
+import { endOfWaitingTime, type RetirementStep } from '../../gate/assessment/retirement.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
@@ -18,7 +20,6 @@ import { waitsOf } from '../report/open-work-json.ts';
 import { missedStepTasks, notRetiredTasks, tooEarlyTasks } from '../status/command-tasks.ts';
 import type { Progress } from '../status/next-command.ts';
 import { checkedObject } from '../status/open-objects.ts';
-import { endOfWaitingTime, type RetirementStep } from '../status/retirement.ts';
 import { isOver } from '../status/run-record.ts';
 import type { Task } from '../status/tasks.ts';
 import { lastStatementTasks, workingKeyTasks } from '../status/working-keys.ts';
@@ -213,8 +214,8 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   const ready = own.filter(isReady).map(({ key }) => key);
   const encrypting = new Set(own.flatMap(({ key, result }) => (result.hasEncryptingPublicKey ? key : [])));
   const keys = new ReadyKeys(ready, { ledger, migration }, encrypting);
-  const destroyed = [...ledger.allKeys()].filter((each) => each.locator.serial === serial && each.destroyed).length;
-  const end = endOfWaitingTime(keys.entriesOf(keys.before(3)), migration.choices.daysOfStep3);
+  const destroyed = destroyingRuns(ledger, serial).length;
+  const end = endOfWaitingTime(keys.assessed(keys.before(3)), migration.choices.daysOfStep3);
   const parts = {
     standing: { ...keys.standing, destroyed, stillNeeded: needed.length },
     waitingTimeEnds: end === undefined ? undefined : new Date(end).toISOString(),
@@ -230,7 +231,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
   } = step === 3 ? statedKeys(work, due, { listed, ledger }) : { keys: due, unstated: [], input: keys.inputFor(due) };
   // Step 2 itself settles the tasks of the keys that it takes.
   const settled = new Set(step === 2 ? due : []);
-  const working = workingKeyTasks(keys.entriesOf(ready.filter((key) => !settled.has(key))), migration, step);
+  const working = workingKeyTasks(keys.assessed(ready.filter((key) => !settled.has(key))), migration, step);
   const open = needed.map((object) => checkedObject(object, ledger));
   const early = step === undefined ? [] : missedStepTasks(step, keys.behind(step, options.skipWait));
   const tasks = remedied(

@@ -1,9 +1,10 @@
 /** The parts of HTML pages that show an overview, and its rows. All pages that people sign use them. */
 
+import type { AssessedKey, Place } from '../../gate/assessment/assessed-key.ts';
 import { locatorDigest, locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { readReason } from '../../records/plans/causes.ts';
 import { type Overview, placeWords } from '../status/overview.ts';
-import { outcomeOf, PLACES, type Place, type PlacedKey } from '../status/places.ts';
+import { PLACES } from '../status/places.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
 
@@ -32,16 +33,15 @@ export interface PlaceRow {
   readonly run: string | null;
 }
 
-function keyRow(key: PlacedKey): PlaceRow {
-  const { entry, place } = key;
-  const { label, kind, locator, decision, objection } = entry;
-  const outcome = outcomeOf(entry);
+function keyRow(key: AssessedKey): PlaceRow {
+  const { view, place, decision, objection, outcome } = key;
+  const { label, kind, locator } = view;
   const reason =
     place === 'leftBehind' ? `${decision?.by}: ${decision?.reason}` : (outcome?.reason ?? objection?.reason ?? null);
   return {
     key: outcome?.item ?? locatorDigest(locator),
     label,
-    name: label || shownName(entry),
+    name: label || shownName(view),
     kind,
     id: locator.id,
     place,
@@ -75,7 +75,7 @@ export function* placeRows(overview: Overview): Iterable<PlaceRow> {
 }
 
 /** The place of a retired key says neither that it has a successor, nor which step it has reached. */
-function placeName(key: PlacedKey): string {
+function placeName(key: AssessedKey): string {
   const { place, arrival } = key;
   const name = placeWords(key);
   return arrival === 'replaced' && (place === 'retired' || place === 'destroyed') ? `replaced, old key ${name}` : name;
@@ -83,8 +83,8 @@ function placeName(key: PlacedKey): string {
 
 /** Names every object that did not simply move. `isListed`: only these keys, by their `locatorName`. */
 export function exceptionsOf(overview: Overview, isListed?: (name: string) => boolean): Markup {
-  const isException = ({ place, arrival, entry }: PlacedKey): boolean =>
-    (arrival !== 'moved' || place === 'needsAttention') && (isListed?.(locatorName(entry.locator)) ?? true);
+  const isException = ({ place, arrival, view }: AssessedKey): boolean =>
+    (arrival !== 'moved' || place === 'needsAttention') && (isListed?.(locatorName(view.locator)) ?? true);
   const objects = isListed === undefined ? [...objectRows(overview)].filter(({ place }) => place !== 'moved') : [];
   const rows = [
     ...overview.places.keys.filter(isException).map((key) => ({ ...keyRow(key), group: placeName(key) })),

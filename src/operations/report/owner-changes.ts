@@ -45,8 +45,8 @@ ${bodies}</table></div>${moreOwners === 0 ? '' : html`<p>… and ${keys(moreOwne
 /** No application may be pointed to an escrow device, or to a key that a later check has found missing or faulty. */
 function changesIn(items: readonly LatestItem[], { places }: Overview): readonly Change[] {
   const unusable = new Set<string>();
-  for (const { entry, place, arrival } of places.keys)
-    if (arrival === null || place === 'needsAttention') unusable.add(locatorName(entry.locator));
+  for (const { view, place, arrival } of places.keys)
+    if (arrival === null || place === 'needsAttention') unusable.add(locatorName(view.locator));
   const changes: Change[] = [];
   for (const item of items) {
     const { stored, plan } = item;

@@ -1,7 +1,7 @@
 /** A concern is one entry under "What needs attention". */
 
+import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
-import type { PlacedKey } from './places.ts';
 import type { TaskKind } from './tasks.ts';
 
 /**
@@ -26,8 +26,8 @@ export interface Concern {
   readonly task?: TaskKind;
 }
 
-export const labelsOf = (placed: readonly PlacedKey[]): readonly string[] =>
-  placed.map(({ entry }) => shownName(entry)).sort();
+export const labelsOf = (placed: readonly AssessedKey[]): readonly string[] =>
+  placed.map(({ view }) => shownName(view)).sort();
 
 /** Returns the first word for one key, and the second for several. */
 export const form = (all: { readonly length: number }, one: string, several: string): string =>

@@ -3,6 +3,9 @@
  * device is part of a concern, so "nothing" means that the ledger has a fact for each of them.
  */
 
+import { type AssessedKey, assess, type Place } from '../../gate/assessment/assessed-key.ts';
+import { taskAfterPlaybooks } from '../../gate/assessment/open-keys.ts';
+import type { Places } from '../../gate/assessment/places.ts';
 import { DAY_MS } from '../../gate/waiting-time.ts';
 import { dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
 import { type Locator, labelText, shownName } from '../../primitives/keys/key-record.ts';
@@ -11,13 +14,10 @@ import { groupBy } from '../../primitives/lists-by-key.ts';
 import { currentApprovals, isUnsigned } from '../../records/approvals/state.ts';
 import type { Opener } from '../../records/ledger/folders.ts';
 import { type Ledger, manifestsIn, type ReadDevice } from '../../records/ledger/ledger.ts';
-import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { outranks } from '../../records/order/moment.ts';
 import { migrationOf } from '../../records/plans/model.ts';
 import { type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
-import { taskAfterPlaybooks } from './open-objects.ts';
-import { outcomeOf, type Place, type PlacedKey, type Places } from './places.ts';
 import { PLAYBOOK_REMEDIES, type PlaybookRemedy } from './playbook-remedies.ts';
 import { type RunRecord, retryable } from './run-record.ts';
 import type { Standing } from './standing.ts';
@@ -29,8 +29,8 @@ import { doubtsAboutOthers } from './verdicts.ts';
 export function concernsOf(runs: KnownRuns, places: Places, standing: Standing | undefined): readonly Concern[] {
   const { ledger } = runs;
   const serial = standing?.migration.old?.device.serial;
-  const at = (place: Place): readonly PlacedKey[] => places.keys.filter((key) => key.place === place);
-  const failed = at('needsAttention').filter(({ entry }) => outcomeOf(entry)?.state === 'failed');
+  const at = (place: Place): readonly AssessedKey[] => places.keys.filter((key) => key.place === place);
+  const failed = at('needsAttention').filter(({ outcome }) => outcome?.state === 'failed');
   const failedFiles = [...ledger.files.states].filter(({ state }) => state === 'failed');
   const withoutCopy = at('retired').filter(({ arrival }) => arrival === null);
   return [
@@ -39,14 +39,14 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
     ...runs.records.filter(({ isOver }) => !isOver).map((record) => unfinishedRun(record, standing?.migration.name)),
     ...failures(runs, failed.map(failedKey), 'key'),
     ...failures(runs, failedFiles, 'file'),
-    ...expiringCopies(places, ledger),
+    ...expiringCopies(places),
     ...playbookTasks(runs, places, serial),
     ...places.unnamed.map((unnamed) => unnamedKeys(unnamed, serial)),
     ...(standing === undefined ? [] : migrationTasks(standing)),
     ...ledger.oldDevices.flatMap((old) => (old.device.serial === serial ? [] : otherObjects(old, places))),
-    ...groupsOf(withoutCopy, ledger).map(onlyCopyIsOff),
+    ...groupsOf(withoutCopy).map(onlyCopyIsOff),
     ...ledger.oldDevices.flatMap((device) => unseenObjects(device, places)),
-    ...groupsOf(at('packed'), ledger).map(packedKeys),
+    ...groupsOf(at('packed')).map(packedKeys),
     ...ledger.folders.openHandovers.map(openHandover),
     ...runs.records.flatMap((record) => leftWrappingKeys(record, runs)),
   ];
@@ -67,17 +67,16 @@ function migrationTasks({ tasks, migration }: Standing): readonly Concern[] {
 
 /** Has one entry for each remedy and route. `migrated` is the serial number of the migration's old device. */
 function playbookTasks(known: KnownRuns, places: Places, migrated: string | undefined): readonly Concern[] {
-  const { ledger } = known;
   const byRow = groupBy(places.keys, (key) => {
-    const kind = taskAfterPlaybooks(key, ledger);
-    const row = PLAYBOOK_REMEDIES.find(({ task, fits }) => task === kind && (fits?.(key, ledger) ?? true));
-    const isOfMigration = key.entry.locator.serial === migrated && !row?.isBeyondMigrate?.(key);
+    const kind = taskAfterPlaybooks(key);
+    const row = PLAYBOOK_REMEDIES.find(({ task, fits }) => task === kind && (fits?.(key) ?? true));
+    const isOfMigration = key.view.locator.serial === migrated && !row?.isBeyondMigrate?.(key);
     return kind === null || isOfMigration ? 'nothing' : (row ?? 'no-remedy');
   });
   const withRemedy = PLAYBOOK_REMEDIES.flatMap((row) =>
-    groupsOf(byRow.get(row) ?? [], ledger).map((group) => playbookTask(row.task, group, row.remedy(group, known))),
+    groupsOf(byRow.get(row) ?? []).map((group) => playbookTask(row.task, group, row.remedy(group, known))),
   );
-  const others = groupsOf(byRow.get('no-remedy') ?? [], ledger).map((group) => playbookTask('decision', group));
+  const others = groupsOf(byRow.get('no-remedy') ?? []).map((group) => playbookTask('decision', group));
   return [...withRemedy, ...others];
 }
 
@@ -87,10 +86,10 @@ function playbookTask(kind: TaskKind, { route, keys: all }: Group, remedy?: Play
   const { way, command = null, turn = 'never' } = remedy ?? {};
   if (way !== undefined) sentences.push(way);
   if (kind === 'data' || kind === 'certificates') sentences.push(`Keep ${from.name} until then.`);
-  const entry = all.find((key) => key.entry.objection !== undefined)?.entry;
-  if (kind === 'decision' && entry?.objection !== undefined)
+  const key = all.find(({ objection }) => objection !== undefined);
+  if (kind === 'decision' && key?.objection !== undefined)
     sentences.push(
-      `The check of ${time(entry.objection.at)} says about ${shownName(entry)}: ${entry.objection.reason}.`,
+      `The check of ${time(key.objection.at)} says about ${shownName(key.view)}: ${key.objection.reason}.`,
     );
   return { text: sentences.join(' '), keys: labelsOf(all), command, turn };
 }
@@ -129,19 +128,18 @@ const about = ({ route, keys: all }: Group, rest: string, command?: string): Con
 
 function onlyCopyIsOff(group: Group): Concern {
   const [is, it] = [form(group.keys, 'is', 'are'), form(group.keys, 'it', 'them')];
-  const isOff = group.keys.every(({ entry }) => outOfService(entry) !== undefined);
+  const isOff = group.keys.every(({ retirement }) => retirement.since !== undefined);
   return about(group, `${is} ${isOff ? 'switched off' : 'being retired'}, and no other device has ${it}.`);
 }
 
 /** People get this long to import the material again. */
 const EXPIRY_WARNING_MS = 30 * DAY_MS;
 
-function expiringCopies({ keys: placed }: Places, ledger: Ledger): readonly Concern[] {
+function expiringCopies({ keys: placed }: Places): readonly Concern[] {
   const now = Date.now();
-  const endOf = ({ entry }: PlacedKey): number => entry.expiresAt ?? Number.POSITIVE_INFINITY;
-  const expiring = placed.filter((key) => endOf(key) < now + EXPIRY_WARNING_MS);
-  return groupsOf(expiring, ledger).map(({ route, keys: all }) => {
-    const first = all.reduce((earliest, key) => Math.min(earliest, endOf(key)), Number.POSITIVE_INFINITY);
+  const expiring = placed.filter((key) => key.expiresAt < now + EXPIRY_WARNING_MS);
+  return groupsOf(expiring).map(({ route, keys: all }) => {
+    const first = all.reduce((earliest, key) => Math.min(earliest, key.expiresAt), Number.POSITIVE_INFINITY);
     const fate = first <= now ? `has expired on ${dayOf(first)}, and no longer works` : `expires on ${dayOf(first)}`;
     const which = form(all, 'the copy of 1 key', `the first of the copies of ${keys(all.length)}`);
     const text = `According to the last check, ${which} on ${route.target?.name} ${fate}. Import the material again with the playbook kms-reimport, and repeat the check.`;
@@ -173,7 +171,7 @@ function leftWrappingKeys({ run, wrappingKeys, moments }: RunRecord, known: Know
       const isAboutKey = inventory?.serial === key.serial && inputs.label === labelOf(key) && inputs.id === key.id;
       return isAboutKey && inventory.lacksNamedKey && outranks(planned, moments.started);
     });
-  const existing = wrappingKeys.filter((key) => !known.ledger.find(key)?.destroyed && !isAbsent(key.locator));
+  const existing = wrappingKeys.filter((key) => !assess(known.ledger, key)?.isDestroyed && !isAbsent(key.locator));
   return [...groupBy(existing, ({ device }) => device)].map(([device, all]) => {
     const { command = null, search = null } = all[0] ?? {};
     const them = form(all, 'it', 'them');
@@ -220,7 +218,7 @@ interface Failure {
   readonly label: string;
 }
 
-const failedKey = ({ entry }: PlacedKey): Failure => ({ run: outcomeOf(entry)?.by.run ?? '', label: shownName(entry) });
+const failedKey = ({ view, outcome }: AssessedKey): Failure => ({ run: outcome?.by.run ?? '', label: shownName(view) });
 
 function failures({ records }: KnownRuns, failed: readonly Failure[], noun: 'key' | 'file'): readonly Concern[] {
   return [...groupBy(failed, ({ run }) => run)].map(([run, all]) => {
@@ -246,7 +244,7 @@ function packedKeys(group: Group): Concern {
 
 /** A migration or a manifest that cannot be read may need any key that still exists. */
 function unknownNeeds({ keys: placed }: Places, ledger: Ledger): readonly Concern[] {
-  const serials = new Set(placed.flatMap(({ entry }) => (entry.destroyed === undefined ? entry.locator.serial : [])));
+  const serials = new Set(placed.flatMap(({ view, isDestroyed }) => (isDestroyed ? [] : view.locator.serial)));
   const migrations = new Set([...serials].flatMap((serial) => ledger.migrationsOf(serial)));
   return [...migrations].flatMap((migration) => {
     const [mistake] = manifestsIn(migration).flatMap(({ problem }) => problem ?? []);

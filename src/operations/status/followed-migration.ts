@@ -2,11 +2,10 @@
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { canReencryptFiles, type DeviceKind } from '../../device/migration-abilities.ts';
+import type { DeviceKind } from '../../device/migration-abilities.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../records/ledger/current-migration.ts';
 import type { Ledger, ReadDevice } from '../../records/ledger/ledger.ts';
-import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import { runsBeforeReturn } from '../../records/ledger/way-back.ts';
 import { rankOf } from '../../records/order/moment.ts';
 
@@ -100,13 +99,3 @@ export function follow(
     rollbacks: runsBeforeReturn(ledger, { from, to: [choices.to] }, isChosen),
   };
 }
-
-/** True if `migrate` must still re-encrypt the file. It does that even if the new device has a copy of the old key. */
-export const awaitsConversion = (
-  file: ListedFile,
-  ledger: Ledger,
-  { from, to, manifests }: FollowedMigration,
-): boolean =>
-  file.place === 'old' &&
-  manifests.includes(file.manifest ?? '') &&
-  (ledger.isDataKey(file) || canReencryptFiles(from, to));

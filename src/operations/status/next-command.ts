@@ -7,37 +7,34 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import type { AssessedKey, Place } from '../../gate/assessment/assessed-key.ts';
+import { acceptedTrust } from '../../gate/assessment/assurances.ts';
+import { isEditedSince, taskAfterPlaybooks } from '../../gate/assessment/open-keys.ts';
+import type { Places } from '../../gate/assessment/places.ts';
+import {
+  endOfWaitingTime,
+  hasLeftPublicKeyOn,
+  isRetiredByStatement,
+  nextStepOf,
+  type RetirementStep,
+} from '../../gate/assessment/retirement.ts';
 import { isRetiring, STAGES } from '../../playbook/stages.ts';
 import { dayOf, quantity } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
-import { shownName } from '../../primitives/keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
-import type { KeyEntry } from '../../records/ledger/entry.ts';
-import type { Ledger } from '../../records/ledger/ledger.ts';
-import { isAtLeast } from '../../records/order/moment.ts';
 import { areNumbered, namedKey } from '../../records/plans/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
 import { migrationOf, stageOf } from '../../records/plans/model.ts';
-import type { Concern, Turn } from './concern.ts';
+import { type Concern, labelsOf, type Turn } from './concern.ts';
 import { type FollowedMigration, usedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
-import { taskAfterPlaybooks } from './open-objects.ts';
 import type { OpenWork } from './open-work.ts';
-import type { Place, PlacedKey, Places } from './places.ts';
 import { type Invocation, migrateCommand, withWave } from './remedies.ts';
-import {
-  endOfWaitingTime,
-  hasLeftPublicKeyOn,
-  nextStepOf,
-  nextStepOfWorking,
-  type RetirementStep,
-} from './retirement.ts';
 import { lastWorkOf, type RunRecord, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
-import { isEditedSince, runsAfter } from './verdicts.ts';
-import { isLeftAlone, isRetiredByStatement } from './working-keys.ts';
+import { runsAfter } from './verdicts.ts';
 
 export const USUAL_KEY = 'operator.pem';
 export const USUAL_EVIDENCE = 'evidence';
@@ -86,10 +83,11 @@ interface Situation {
   readonly known: KnownRuns;
   readonly migration: FollowedMigration;
   readonly waves: OpenWork['waves'];
+  readonly keys: readonly AssessedKey[];
   /** The keys that have a copy or a finished successor, and still exist. */
-  readonly settled: readonly KeyEntry[];
+  readonly settled: readonly AssessedKey[];
   /** The keys that are still to be retired, but that the last check has not seen. */
-  readonly unseen: readonly KeyEntry[];
+  readonly unseen: readonly AssessedKey[];
 }
 
 export function nextOfMigration(situation: Situation, progress: Progress): NextCommand {
@@ -105,7 +103,7 @@ export function nextOfMigration(situation: Situation, progress: Progress): NextC
 
 function withUnseenKeys(next: NextCommand, { unseen, migration: { from } }: Situation): NextCommand {
   if (unseen.length === 0 || !canRetireKeys(from)) return next;
-  const keys = `${quantity(unseen.length, 'old key')} (${firstNames(unseen.map(shownName), 3)})`;
+  const keys = `${quantity(unseen.length, 'old key')} (${firstNames(labelsOf(unseen), 3)})`;
   const warning = `The last check has not seen ${keys} that keyferry has not destroyed. If such a key belongs to another login, run keyferry check with that login, and retire the key from there.`;
   return { ...next, before: [warning, ...next.before] };
 }
@@ -173,14 +171,13 @@ function migration(situation: Situation, { unfinished, hasWork, plan }: Progress
 }
 
 /** A wave that has begun is finished first. Objects without a wave come last, and have the empty name. */
-function nextWaves({ known, migration: { choices, old }, waves }: Situation): readonly string[] {
+function nextWaves({ keys, migration: { choices, old }, waves }: Situation): readonly string[] {
   const open = [...choices.waves, ''].filter((wave) => old === undefined || waves.has(wave.toLowerCase()));
   if (open.length <= 1) return open;
   const begun = new Set<string | undefined>();
-  for (const entry of known.ledger.keys()) {
-    const isOwn = entry.locator.serial === old?.device.serial && entry.destroyed === undefined;
-    const hasBegun = isOwn && entry.decision === undefined && entry.arrivals.length + entry.outcomes.length > 0;
-    if (hasBegun) begun.add(choices.waveOf(namedKey(entry))?.toLowerCase());
+  for (const { view, isDestroyed, decision, hasBegun } of keys) {
+    const isOwn = view.locator.serial === old?.device.serial && !isDestroyed && decision === undefined;
+    if (isOwn && hasBegun) begun.add(choices.waveOf(namedKey(view))?.toLowerCase());
   }
   const unfinished = open.find((wave) => begun.has(wave.toLowerCase()));
   return unfinished === undefined ? open : [unfinished];
@@ -207,18 +204,16 @@ function unusedName(stem: string, ending = ''): string {
 
 function retirement({ known: { ledger }, migration, settled }: Situation): NextCommand | undefined {
   const { from, to, old, choices } = migration;
-  const keys = settled.filter((key) => !isLeftAlone(key, migration));
+  const keys = settled.filter((key) => nextStepOf(key, migration) !== null);
   if (!(choices.isWithoutSwitchOff ? canRetireKeys(from) : canSwitchOffKeys(from)) || keys.length === 0)
     return undefined;
-  const isWorking = (key: KeyEntry): boolean => isRetiredByStatement(key, migration);
-  const stepOf = (key: KeyEntry): RetirementStep => (isWorking(key) ? nextStepOfWorking(key) : nextStepOf(key));
-  const isNeeded = (step: RetirementStep): boolean => keys.some((key) => stepOf(key) === step);
+  const isNeeded = (step: RetirementStep): boolean => keys.some((key) => nextStepOf(key, migration) === step);
   if (isNeeded(1)) {
     const when = `When the applications use ${to.name}, stop the old keys from encrypting and signing.`;
     return { command: 'retire --step 1', before: [when], step: 1 };
   }
   if (isNeeded(2)) {
-    const when = keys.some((key) => stepOf(key) === 2 && isWorking(key))
+    const when = keys.some((key) => nextStepOf(key, migration) === 2 && isRetiredByStatement(key, migration))
       ? 'When no application uses the old keys any more, take step 2, which starts the waiting time.'
       : 'When nothing needs the old keys any more, switch them off.';
     return { command: 'retire --step 2', before: [when], step: 2 };
@@ -239,7 +234,7 @@ function lastCheck({ known: { ledger, records }, migration: { old }, settled }: 
     return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
   if (check.open + ledger.unreadable.length + ledger.unknownRecords.length > 0)
     return { command: 'migrate', before: [] };
-  const hasExpired = settled.some(({ expiresAt }) => expiresAt !== undefined && expiresAt <= Date.now());
+  const hasExpired = settled.some(({ expiresAt }) => expiresAt <= Date.now());
   return hasExpired ? { command: 'check', before: ['Copies have expired since the last check.'] } : undefined;
 }
 
@@ -253,7 +248,7 @@ function evidence({ known, migration: { file, from, choices }, settled }: Situat
   const before: string[] = [];
   const isRetired = canRetireKeys(from) && choices.isWithoutSwitchOff;
   // If keys were replaced, the check itself has this warning.
-  if (!canSwitchOffKeys(from) && !isRetired && settled.every(({ arrival }) => arrival?.kind !== 'successor'))
+  if (!canSwitchOffKeys(from) && !isRetired && settled.every(({ arrival }) => arrival !== 'replaced'))
     before.push(
       `keyferry switches off no keys on ${from.name}, so they still work. Repeat keyferry check just before anything is deleted there.`,
     );
@@ -289,14 +284,10 @@ function checkOfRenamedDevice({ ledger }: KnownRuns): string | undefined {
 }
 
 /** Returns the command for copies that nobody has compared since their run, with `verify` or `check`. */
-function verification({ records, ledger }: KnownRuns, { keys }: Places): string | undefined {
+function verification({ records }: KnownRuns, { keys }: Places): string | undefined {
   const compared = new Set(records.filter((record) => verificationsOf(record).length > 0).map(({ run }) => run));
-  const runs = new Set<string>();
-  for (const { place, entry } of keys) {
-    const arrival = place === 'moved' ? entry.arrival : undefined;
-    const isChecked = isAtLeast(ledger.checks.get(entry.locator.serial), arrival);
-    if (arrival?.by.run && !isChecked && !compared.has(arrival.by.run)) runs.add(arrival.by.run);
-  }
+  const unchecked = keys.flatMap(({ place, uncheckedRun }) => (place === 'moved' && uncheckedRun) || []);
+  const runs = new Set(unchecked.filter((run) => !compared.has(run)));
   const [run, ...others] = runs;
   return run === undefined ? undefined : `verify ${others.length === 0 ? run : '--all'}`;
 }
@@ -306,25 +297,25 @@ const NEVER_RETIRED: readonly Place[] = ['destroyed', 'leftBehind', 'needsAttent
 function retiringPlaybook({ ledger }: KnownRuns, places: Places): string | null {
   // Each task that a playbook can settle has had its turn, and the retirement takes the statements as inputs.
   const old = places.keys.filter(({ place, arrival }) => arrival !== null && !NEVER_RETIRED.includes(place));
-  const groups = groupsOf(old, ledger).filter(({ route }) => endsInRetirement(route));
+  const groups = groupsOf(old).filter(({ route }) => endsInRetirement(route));
   for (const step of [1, 2] as const) {
-    const group = groups.find(({ keys }) => keys.some(({ entry }) => nextStepOf(entry) === step));
+    const group = groups.find(({ keys }) => keys.some((key) => nextStepOf(key) === step));
     if (group === undefined) continue;
-    const needsHalves = step === 1 && group.keys.some(({ entry }) => hasLeftPublicKeyOn(entry));
-    const inputs = trustInput(group.keys, ledger) + (needsHalves ? inputOf('with_public_keys', 'true') : '');
+    const needsHalves = step === 1 && group.keys.some(hasLeftPublicKeyOn);
+    const inputs = trustInput(group.keys) + (needsHalves ? inputOf('with_public_keys', 'true') : '');
     return `run ${playbookFor(STAGES[`retire-${step}`].playbook, group.route, inputs)}`;
   }
   const [unused] = groups;
   if (unused === undefined) return null;
-  const statement = old.map(({ entry }) => ledger.statementOf(entry)).find(Boolean);
+  const statement = old.map(({ view }) => ledger.statementOf(view)).find(Boolean);
   const elsewhere = statement ? inputOf('elsewhere', statement) : NOTHING_ELSE;
   // The plan says when the waiting time ends and who has to sign. Until then, a run would destroy nothing.
-  return `plan ${playbookFor(STAGES['retire-3'].playbook, unused.route, elsewhere)}${trustInput(unused.keys, ledger)}`;
+  return `plan ${playbookFor(STAGES['retire-3'].playbook, unused.route, elsewhere)}${trustInput(unused.keys)}`;
 }
 
 /** The input speaks for all keys of the command, so an earlier statement is repeated only if they all share it. */
-function trustInput(keys: readonly PlacedKey[], ledger: Ledger): string {
-  const [statement, ...others] = new Set(keys.flatMap(({ entry }) => entry.trust?.statement ?? []));
-  const isOpen = others.length > 0 || keys.some((key) => taskAfterPlaybooks(key, ledger) === 'trust');
+function trustInput(keys: readonly AssessedKey[]): string {
+  const [statement, ...others] = new Set(keys.flatMap((key) => acceptedTrust(key) ?? []));
+  const isOpen = others.length > 0 || keys.some((key) => taskAfterPlaybooks(key) === 'trust');
   return inputOf('trust', isOpen ? 'nobody needs their signatures, says NAME' : statement);
 }

@@ -1,9 +1,12 @@
 /** Collects the needs of all open objects into the tasks of a migration. */
+
+import type { Dossier } from '../../gate/assessment/dossier.ts';
+import { signsRequest } from '../../gate/needs/certificates.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
 import { consentWordsIn } from '../../records/plans/causes.ts';
 import { type Context, type Need, needsOf } from './object-needs.ts';
-import type { OpenKey, OpenObject } from './open-objects.ts';
+import type { OpenObject } from './open-objects.ts';
 import { mergeTasks, newTask, type Task, type TaskKind, type TaskObject } from './tasks.ts';
 
 export interface OpenWork {
@@ -76,17 +79,10 @@ function needsWithoutRoute({ objection, obstacle, hasArrived }: OpenObject): rea
   return [obstacle === 'successor' ? { kind: obstacle, isDue: true } : DECISION];
 }
 
-const onlyComputesMacs = ({ view: { locator, kind, uses } }: OpenKey): boolean =>
+const onlyComputesMacs = ({ view: { locator, kind, uses } }: Dossier): boolean =>
   isHmacKey({ type: locator.type, algorithm: kind }) && !uses.includes('derive');
 
 const SELF_SIGNED = "For a self-signed certificate, let the new key sign it with the application's tool.";
-
-/** A successor in AWS KMS has only the one usage that its run has chosen. */
-function signsRequest({ view, entry }: OpenKey): boolean {
-  if (entry?.hasRequest) return true;
-  const usage = entry?.successor?.by.inputs?.usage;
-  return (entry?.everUses ?? view.uses).includes('sign') && usage !== 'ENCRYPT_DECRYPT' && usage !== 'KEY_AGREEMENT';
-}
 
 class Tally {
   readonly #limit: number;

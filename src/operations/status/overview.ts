@@ -3,32 +3,35 @@
  * command comes next. All screens and pages take these facts from here, so that they agree.
  */
 
+import type { AssessedKey, Place } from '../../gate/assessment/assessed-key.ts';
+import { type Assurances, assurancesOf } from '../../gate/assessment/assurances.ts';
+import { isEditedSince } from '../../gate/assessment/open-keys.ts';
+import { type Places, placesIn } from '../../gate/assessment/places.ts';
+import { endOfWaitingTime } from '../../gate/assessment/retirement.ts';
 import { WAITING_DAYS } from '../../gate/waiting-time.ts';
 import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { outranks } from '../../records/order/moment.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
 import { type FollowedMigration, findMigration, usedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
-import { type Assurances, assurancesOf, type Milestones, milestonesOf } from './milestones.ts';
+import { type Milestones, milestonesOf } from './milestones.ts';
 import { nextOfPlaybooks } from './next-command.ts';
 import { isChosen } from './open-objects.ts';
-import { PLACES, type Place, type PlacedKey, type Places, placesIn } from './places.ts';
-import { endOfWaitingTime, stepsInForce } from './retirement.ts';
+import { PLACES } from './places.ts';
 import type { RunRecord } from './run-record.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
-import { distinctName, editedSentence, foundSentence, futureSentences, isEditedSince } from './verdicts.ts';
+import { distinctName, editedSentence, foundSentence, futureSentences } from './verdicts.ts';
 
 /** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
 export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
 
-export function placeWords({ place, entry }: PlacedKey): string {
+export function placeWords({ place, retirement }: AssessedKey): string {
   if (place !== 'retired') return PLACES[place].name;
   const [stopped, switchedOff, stated] = RETIRED_WORDS;
-  if (entry.isStatedUnused) return stated;
-  return stepsInForce(entry) === 2 ? switchedOff : stopped;
+  if (retirement.isStatedUnused) return stated;
+  return retirement.stepsInForce === 2 ? switchedOff : stopped;
 }
 
 export interface Overview {
@@ -65,11 +68,11 @@ export function overviewOf(runs: KnownRuns): Overview {
   const total = Object.values(counts).reduce((sum, many) => sum + many, 0);
   const concerns = concernsOf(runs, places, standing);
   const days = waitingDaysOf(runs.ledger, migration);
-  const isKept = ({ entry }: PlacedKey): boolean =>
-    entry.locator.serial === migration?.old?.device.serial &&
-    (!isChosen(entry, migration) || (entry.isStatedUnused && !migration.choices.isWithoutSwitchOff));
+  const isKept = (key: AssessedKey): boolean =>
+    key.view.locator.serial === migration?.old?.device.serial &&
+    (!isChosen(key, migration) || (key.retirement.isStatedUnused && !migration.choices.isWithoutSwitchOff));
   const waitingTimeEnds = endOfWaitingTime(
-    places.keys.flatMap((key) => (key.place === 'needsAttention' || isKept(key) ? [] : key.entry)),
+    places.keys.filter((key) => key.place !== 'needsAttention' && !isKept(key)),
     days,
   );
   // A later run may have finished such keys.
@@ -86,11 +89,11 @@ export function overviewOf(runs: KnownRuns): Overview {
   return {
     total,
     counts,
-    milestones: milestonesOf(places, runs.ledger),
-    assurances: assurancesOf(places, runs.ledger),
+    milestones: milestonesOf(places),
+    assurances: assurancesOf(places.keys),
     sentence:
       [
-        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, runs.ledger, days, onTheirWay),
+        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay),
         ...fileSentences(runs.ledger),
       ].join(' ') || 'No run has moved a key yet.',
     knowledge: [...runs.records.flatMap(absenceIn), ...futureSentences(runs.records), ...knowledgeOf(runs.ledger)],
@@ -112,7 +115,6 @@ function waitingDaysOf(ledger: Ledger, followed: FollowedMigration | undefined):
 
 function keySentences(
   facts: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
-  ledger: Ledger,
   days: number | undefined,
   onTheirWay: number,
 ): readonly string[] {
@@ -121,11 +123,11 @@ function keySentences(
   const good = places.keys.filter(({ place }) => place !== 'needsAttention');
   const having = (arrival: 'moved' | 'replaced'): number => good.filter((key) => key.arrival === arrival).length;
   const moved = having('moved') + places.objects.filter(({ place }) => place === 'moved').length;
-  const existing = good.map(({ entry }) => entry).filter(({ destroyed }) => destroyed === undefined);
-  const halfRetired = existing.filter((entry) => stepsInForce(entry) === 1 && !entry.isStatedUnused).length;
-  const stated = existing.filter(({ isStatedUnused }) => isStatedUnused);
-  const unseen = stated.filter(({ locator, seen }) => outranks(ledger.devices.get(locator.serial)?.listed, seen));
-  const unused = existing.filter((entry) => stepsInForce(entry) === 2);
+  const existing = good.filter(({ isDestroyed }) => !isDestroyed);
+  const stated = existing.filter(({ retirement }) => retirement.isStatedUnused);
+  const halfRetired = existing.filter(({ retirement: each }) => each.stepsInForce === 1 && !each.isStatedUnused).length;
+  const unseen = stated.filter(({ isUnlisted }) => isUnlisted);
+  const unused = existing.filter(({ retirement }) => retirement.stepsInForce === 2);
   // A key has only one place, but it can wait for its certificate and for its verifiers.
   const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
   const period = days === 1 ? 'day of waiting ends' : `${days} days of waiting end`;

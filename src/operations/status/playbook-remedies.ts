@@ -1,12 +1,11 @@
 /** Gives a task the single playbook that settles it, as remedies.ts gives it an edit and a command of a migration. */
+
+import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
+import { openDataOf, stepForData } from '../../gate/needs/unlisted-data.ts';
 import { count, keys } from '../../primitives/encoding/quantities.ts';
-import { isOff } from '../../records/ledger/entry.ts';
-import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { FilePlace, ListedFile } from '../../records/ledger/listed-files.ts';
-import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { form, type Turn } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
-import type { PlacedKey } from './places.ts';
 import {
   checkOf,
   devicesOf,
@@ -31,46 +30,38 @@ export interface PlaybookRemedy {
 interface Row {
   readonly task: TaskKind;
   /** Only for a task with several rows. A key gets the first row that fits. */
-  fits?(key: PlacedKey, ledger: Ledger): boolean;
+  fits?(key: AssessedKey): boolean;
   /** True if the tasks of a migration do not cover the key, so that a migration needs this remedy too. */
-  isBeyondMigrate?(key: PlacedKey): boolean;
+  isBeyondMigrate?(key: AssessedKey): boolean;
   remedy(group: Group, known: KnownRuns): PlaybookRemedy;
 }
 
 /** The overview has this order. For a task without a row, it shows the reason of the last check. */
 export const PLAYBOOK_REMEDIES: readonly Row[] = [
   { task: 'decision', remedy: checkAgain },
-  { task: 'move', fits: isUnfinished, remedy: survey('No run has finished', 'now') },
+  {
+    task: 'move',
+    fits: ({ place, outcome }) => place === 'toDo' && outcome !== undefined,
+    remedy: survey('No run has finished', 'now'),
+  },
   { task: 'move', fits: ({ place }) => place === 'cannotLeave', remedy: replace },
   { task: 'move', fits: ({ place }) => place === 'leftOut', remedy: survey('A run has left out or blocked', 'last') },
   { task: 'certificates', remedy: storeCertificates },
-  { task: 'data', fits: isOffTooEarly, isBeyondMigrate: () => true, remedy: switchOn },
-  { task: 'data', fits: (key, ledger) => filesAt('old', [key], ledger).length > 0, remedy: convertFiles },
-  { task: 'data', fits: (key, ledger) => filesAt('ready', [key], ledger).length > 0, remedy: commitFiles },
-  { task: 'data', fits: lacksList, remedy: convertFiles },
+  { task: 'data', fits: (key) => stepForData(key) === 'switch-on', isBeyondMigrate: () => true, remedy: switchOn },
+  { task: 'data', fits: (key) => stepForData(key) === 'convert', remedy: convertFiles },
+  { task: 'data', fits: (key) => stepForData(key) === 'commit', remedy: commitFiles },
+  { task: 'data', fits: (key) => stepForData(key) === 'list', remedy: convertFiles },
   { task: 'data', remedy: stateNothingElse },
   { task: 'format', remedy: () => ({ way: 'When no such data is left, say so with the input "elsewhere".' }) },
   { task: 'trust', remedy: () => ({ way: 'When nobody needs them any more, say so with -i trust=…' }) },
   { task: 'move', fits: ({ place }) => place === 'toDo', remedy: survey('No run has processed', 'last') },
   { task: 'move', remedy: survey('Only a backup has a copy of', 'last') },
   // A migration has this task only after a check.
-  { task: 'escrow-device', isBeyondMigrate: ({ entry }) => entry.objection === undefined, remedy: keepMaterial },
+  { task: 'escrow-device', isBeyondMigrate: ({ objection }) => objection === undefined, remedy: keepMaterial },
 ];
 
-function isUnfinished({ place, entry }: PlacedKey): boolean {
-  return place === 'toDo' && entry.outcomes.length > 0;
-}
-
-function isOffTooEarly(key: PlacedKey, ledger: Ledger): boolean {
-  return outOfService(key.entry) !== undefined && filesAt('old', [key], ledger).length > 0;
-}
-
-function lacksList({ entry }: PlacedKey, ledger: Ledger): boolean {
-  return !ledger.files.hasLists && ledger.openDataOf(entry)?.files.length === 0 && outOfService(entry) === undefined;
-}
-
-const filesAt = (place: FilePlace, all: readonly PlacedKey[], ledger: Ledger): readonly ListedFile[] =>
-  all.flatMap(({ entry }) => ledger.openDataOf(entry)?.files ?? []).filter((file) => file.place === place);
+const filesAt = (place: FilePlace, all: readonly AssessedKey[]): readonly ListedFile[] =>
+  all.flatMap((key) => openDataOf(key)?.files ?? []).filter((file) => file.place === place);
 
 const manifestOf = (file: ListedFile | undefined, { manifest }: KnownRuns): string =>
   file?.manifest ?? manifest ?? 'files.csv';
@@ -90,7 +81,7 @@ function checkAgain({ route, keys: all }: Group): PlaybookRemedy {
 
 function replace({ route, keys: all }: Group): PlaybookRemedy {
   const why = `${form(all, 'It is', 'They are')} non-exportable.`;
-  const areSecret = all.every(({ entry }) => entry.locator.class === 'secret');
+  const areSecret = all.every(({ view }) => view.locator.class === 'secret');
   const canReplace = isBetweenHsms(route) && route.target?.adapter !== PARCEL && areSecret;
   if (!canReplace) return { way: why, command: surveyOf(route), turn: 'last' };
   const way = `${why} A new key on the target can take the place of each.`;
@@ -106,14 +97,14 @@ function storeCertificates({ route: { target } }: Group): PlaybookRemedy {
   };
 }
 
-function switchOn({ keys: all }: Group, { ledger }: KnownRuns): PlaybookRemedy {
-  const files = keys(filesAt('old', all, ledger).length, 'listed file');
+function switchOn({ keys: all }: Group): PlaybookRemedy {
+  const files = keys(filesAt('old', all).length, 'listed file');
   const way = `Only the old keys can read ${files}, but they can no longer decrypt. Switch them on again, and re-encrypt these files.`;
-  return { way, command: `rollback ${all[0]?.entry.decryption?.by.run}`, turn: 'now' };
+  return { way, command: `rollback ${all[0]?.retirement.run}`, turn: 'now' };
 }
 
 function convertFiles({ route, keys: all }: Group, known: KnownRuns): PlaybookRemedy {
-  const files = filesAt('old', all, known.ledger);
+  const files = filesAt('old', all);
   const [first] = files;
   const manifest = manifestOf(first, known);
   const playbook = first !== undefined && known.ledger.isDataKey(first) ? 'rewrap-data-keys' : 'reencrypt-data';
@@ -126,18 +117,18 @@ function convertFiles({ route, keys: all }: Group, known: KnownRuns): PlaybookRe
 }
 
 function commitFiles({ keys: all }: Group, known: KnownRuns): PlaybookRemedy {
-  const ready = filesAt('ready', all, known.ledger);
+  const ready = filesAt('ready', all);
   const way = `${keys(ready.length, 're-encrypted file')} ${form(ready, 'is', 'are')} not in place yet.`;
   return { way, command: `run commit-data${inputOf('manifest', manifestOf(ready[0], known))}`, turn: 'now' };
 }
 
 function stateNothingElse({ route, keys: all }: Group, { ledger }: KnownRuns): PlaybookRemedy {
-  const inPlace = filesAt('in-place', all, ledger);
+  const inPlace = filesAt('in-place', all);
   const listed = form(inPlace, 'their only listed file is', `all of their ${count(inPlace.length)} listed files are`);
   const although = inPlace.length === 0 ? '' : `, although ${listed} in place`;
-  const unlisted = all.filter(({ entry }) => ledger.filesOf(entry).length === 0).length;
+  const unlisted = all.filter(({ view }) => ledger.filesOf(view).length === 0).length;
   const others = unlisted === 0 ? '' : ` No list names data of ${keys(unlisted)}.`;
-  const isRetiring = all.every(({ entry }) => isOff(entry.encryption) || isOff(entry.decryption));
+  const isRetiring = all.every(({ retirement }) => retirement.hasBegun);
   const step = isRetiring ? 'retire-keys-2-stop-decrypting' : 'retire-keys-1-stop-encrypting';
   const way = `Nobody has said yet that nothing else needs the old keys${although}.${others}`;
   return { way, command: `run ${playbookFor(step, route, NOTHING_ELSE)}`, turn: 'compared' };

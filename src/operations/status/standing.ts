@@ -5,27 +5,28 @@
 
 import { resolve } from 'node:path';
 import { canRetireKeys } from '../../device/migration-abilities.ts';
+import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
+import { type Places, placesIn } from '../../gate/assessment/places.ts';
+import { nextStepOf } from '../../gate/assessment/retirement.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
-import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
-import type { KeyEntry } from '../../records/ledger/entry.ts';
-import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
 import { isAtLeast } from '../../records/order/moment.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { migrationOf, stageOf } from '../../records/plans/model.ts';
+import { labelsOf } from './concern.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { type NextCommand, nextOfMigration, type Progress } from './next-command.ts';
 import type { Context } from './object-needs.ts';
-import { isChosen, isUnseen, recordedObjects, settledKeys } from './open-objects.ts';
+import { isChosen, recordedObjects, settledKeys } from './open-objects.ts';
 import { NAMED_OBJECTS, openWorkOf } from './open-work.ts';
-import { type Places, placesIn } from './places.ts';
 import { withRemedies } from './remedies.ts';
 import { mergeTasks, TASK_KINDS, type Task } from './tasks.ts';
-import { isLeftAlone, taskAbout, workingKeyTasks } from './working-keys.ts';
+import { taskAbout, workingKeyTasks } from './working-keys.ts';
 
 export interface Standing {
   readonly migration: FollowedMigration;
@@ -47,21 +48,28 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   const context = { ledger, migration, forgottenCutOvers };
   const limit = namesAll ? Number.POSITIVE_INFINITY : NAMED_OBJECTS;
   const { tasks, waves } = openWorkOf(recordedObjects(ledger, places, migration, keys), context, limit);
-  const toRetire = settledKeys(ledger, places, migration);
-  const settled = toRetire.filter((key) => !isUnseen(key, ledger));
+  const toRetire = settledKeys(places, migration);
+  const settled = toRetire.filter((key) => !key.isUnseen);
   // The check has reported a key that may only have another name.
   const { doubted } = ledger.names;
-  const unseen = toRetire.filter((key) => isUnseen(key, ledger) && !doubted.has(locatorName(key.locator)));
+  const unseen = toRetire.filter((key) => key.isUnseen && !doubted.has(locatorName(key.view.locator)));
   const next =
-    beforeDestruction(known, migration, toRetire) ??
-    nextOfMigration({ known, migration, waves, settled, unseen }, options);
+    beforeDestruction(known, migration, places, toRetire) ??
+    nextOfMigration({ known, migration, waves, keys: places.keys, settled, unseen }, options);
   const { choices } = migration;
-  const lacksStatement = (key: KeyEntry): boolean =>
-    (ledger.rowStatementOf(key, choices) ?? choices.statement) === undefined;
+  const lacksStatement = (key: AssessedKey): boolean =>
+    (ledger.rowStatementOf(key.view, choices) ?? choices.statement) === undefined;
   // Step 3 asks for the statement about other data, even if every key has a copy.
-  const unstated = next.step === 3 ? settled.filter((key) => lacksStatement(key) && !isLeftAlone(key, migration)) : [];
+  const unstated =
+    next.step === 3 ? settled.filter((key) => lacksStatement(key) && nextStepOf(key, migration) !== null) : [];
   const working = canRetireKeys(migration.from) ? workingKeyTasks(settled, migration, next.step) : [];
-  const all = mergeTasks(tasks, [...working, ...taskAbout('last-statement', unstated)]);
+  const all = mergeTasks(tasks, [
+    ...working,
+    ...taskAbout(
+      'last-statement',
+      unstated.map(({ view }) => view),
+    ),
+  ]);
   return {
     migration,
     tasks: withRemedies(all, migration, { wave: next.wave }),
@@ -73,7 +81,8 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
 function beforeDestruction(
   { ledger, records, wavesOfRuns }: KnownRuns,
   migration: FollowedMigration,
-  toRetire: readonly KeyEntry[],
+  places: Places,
+  toRetire: readonly AssessedKey[],
 ): NextCommand | undefined {
   const serial = migration.old?.device.serial ?? '';
   const check = ledger.checks.get(serial);
@@ -84,16 +93,16 @@ function beforeDestruction(
     return undefined;
   const wave = wavesOfRuns?.get(waiting.run)?.toLowerCase();
   const settled = new Set(toRetire);
-  const isOfStep = (key: KeyEntry): boolean =>
-    key.locator.serial === serial &&
-    key.destroyed === undefined &&
+  const isOfStep = (key: AssessedKey): boolean =>
+    key.view.locator.serial === serial &&
+    !key.isDestroyed &&
     key.decision === undefined &&
-    outOfService(key) !== undefined &&
+    key.retirement.since !== undefined &&
     isChosen(key, migration) &&
-    (wave === undefined || migration.choices.waveOf(namedKey(key))?.toLowerCase() === wave);
-  const needed = [...ledger.keys()].filter((key) => !settled.has(key) && !isUnseen(key, ledger) && isOfStep(key));
+    (wave === undefined || migration.choices.waveOf(namedKey(key.view))?.toLowerCase() === wave);
+  const needed = places.keys.filter((key) => !settled.has(key) && !key.isUnseen && isOfStep(key));
   if (needed.length === 0) return undefined;
-  const keys = `${quantity(needed.length, 'retired key')} (${firstNames(needed.map(shownName), 3)})`;
+  const keys = `${quantity(needed.length, 'retired key')} (${firstNames(labelsOf(needed), 3)})`;
   const before = [
     `Step 3 has not ended, but ${migration.from.name} is still needed for ${keys}. Resolve that first, and check again.`,
     `If that needs another run, end step 3 first: keyferry cancel ${waiting.run}`,

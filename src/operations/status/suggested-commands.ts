@@ -1,12 +1,11 @@
 /** Writes the commands that the overview suggests, with the names of this folder's devices. */
 
 import { canReencryptFiles, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
 import type { ShippedName } from '../../playbook/shipped.ts';
 import { quoted } from '../../primitives/encoding/shell-word.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import type { NamedDevice, Witness } from '../../records/ledger/facts.ts';
-import type { Ledger } from '../../records/ledger/ledger.ts';
-import { outcomeOf, type PlacedKey } from './places.ts';
 
 /** The folder of a handover. It stands for the HSM at the other place, and has no keys of its own. */
 export const PARCEL = 'parcel';
@@ -21,7 +20,7 @@ export interface Route {
 /** Keys with the same route. One command can process them together. */
 export interface Group {
   readonly route: Route;
-  readonly keys: readonly PlacedKey[];
+  readonly keys: readonly AssessedKey[];
 }
 
 export function routeOf({ devices, prefix }: Pick<Witness, 'devices' | 'prefix'>, serial: string, to?: string): Route {
@@ -30,17 +29,13 @@ export function routeOf({ devices, prefix }: Pick<Witness, 'devices' | 'prefix'>
   return { source, target, prefix };
 }
 
-export function groupsOf(placed: readonly PlacedKey[], ledger: Ledger): readonly Group[] {
+export function groupsOf(placed: readonly AssessedKey[]): readonly Group[] {
   const routes = new Map<string, Route>();
-  const groups = new Map<string, PlacedKey[]>();
+  const groups = new Map<string, AssessedKey[]>();
   for (const key of placed) {
-    const { entry } = key;
-    const { serial } = entry.locator;
-    const arrival = entry.arrival ?? entry.arrivals.find(({ state }) => state === 'lost');
-    const by = (arrival ?? entry.receipt ?? outcomeOf(entry))?.by ?? {
-      devices: ledger.devices.get(serial)?.by.devices ?? [],
-    };
-    const route = routeOf(by, serial, arrival?.locator.serial);
+    const { serial } = key.view.locator;
+    const { by = { devices: key.ledger.devices.get(serial)?.by.devices ?? [] }, to } = key.journey;
+    const route = routeOf(by, serial, to);
     const name = JSON.stringify([route.source.name, route.target?.name, route.prefix]);
     routes.set(name, route);
     addTo(groups, name, key);

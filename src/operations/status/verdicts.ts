@@ -1,5 +1,7 @@
 /** Says for each old device what its last recorded check has found, and whether that result still counts. */
 
+import { isEditedSince } from '../../gate/assessment/open-keys.ts';
+import { destroyingRuns } from '../../gate/assessment/places.ts';
 import { count, dayOf, quantity, time } from '../../primitives/encoding/quantities.ts';
 import type { NamedDevice } from '../../records/ledger/facts.ts';
 import type { CheckSummary, Ledger } from '../../records/ledger/ledger.ts';
@@ -23,9 +25,6 @@ export interface DeviceVerdict {
   /** No check sees a destroyed key, so these sentences have the grounds of the runs that have destroyed keys. */
   readonly destructions?: readonly string[];
 }
-
-export const isEditedSince = ({ device, edition }: CheckSummary, ledger: Ledger): boolean =>
-  edition !== undefined && edition !== ledger.editionOf(device.serial);
 
 /** Adds the serial number if the name has also stood for another old device, such as a token chosen by mistake. */
 export function distinctName({ name, serial }: NamedDevice, ledger: Ledger): string {
@@ -76,8 +75,7 @@ export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): read
 }
 
 function destructionsOn(serial: string, ledger: Ledger, records: readonly RunRecord[]): readonly string[] {
-  const runs = new Set<string | null | undefined>();
-  for (const { locator, destroyed } of ledger.allKeys()) if (locator.serial === serial) runs.add(destroyed?.by.run);
+  const runs = new Set(destroyingRuns(ledger, serial));
   return records.flatMap(({ run, plan: { grounds } }) =>
     runs.has(run) && grounds !== undefined ? `Run ${run} has destroyed keys. ${grounds.join(' ')}` : [],
   );

@@ -3,11 +3,14 @@
  * new keys.
  */
 
+import { assess } from '../../gate/assessment/assessed-key.ts';
+import type { Dossier } from '../../gate/assessment/dossier.ts';
+import { placesIn } from '../../gate/assessment/places.ts';
+import { openDataOf } from '../../gate/needs/unlisted-data.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { count } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
-import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { isDataDone, type OldData } from '../../records/ledger/listed-files.ts';
 import { statementIn } from '../../records/ledger/run-facts.ts';
@@ -23,7 +26,7 @@ interface PlannedWork {
   readonly items: readonly PlanItem[];
 }
 
-type AfterRun = (data: OldData, key: KeyEntry) => OldData;
+type AfterRun = (data: OldData, key: Dossier) => OldData;
 
 /** Counts the same keys as the overview will after this run. */
 export function openDataWarnings({ playbook, inputs, items }: PlannedWork, ledger: Ledger): readonly string[] {
@@ -37,23 +40,26 @@ export function openDataWarnings({ playbook, inputs, items }: PlannedWork, ledge
       elsewhere,
       files: files.map((file) => (committed.has(file.path) ? { ...file, place: 'in-place' } : file)),
     });
-    const existing = [...ledger.keys()].filter(({ destroyed }) => destroyed === undefined);
-    return warning(openKeys(existing, ledger, afterRun), 'replaced keys after this run');
+    const existing = placesIn(ledger).keys.filter(({ isDestroyed }) => !isDestroyed);
+    return warning(openKeys(existing, afterRun), 'replaced keys after this run');
   }
   if (!playbook.each.some((step) => step.spec.role?.kind === 'retire' || deletesSource(step))) return [];
   const retired = items.flatMap(({ action, source }) =>
-    source.kind === 'key' && (action === 'move' || action === 'duplicate') ? (ledger.find(source.record) ?? []) : [],
+    source.kind === 'key' && (action === 'move' || action === 'duplicate') ? (assess(ledger, source.record) ?? []) : [],
   );
   const typed = statementIn(inputs);
-  const afterRun: AfterRun = (data, key) => ({ ...data, elsewhere: ledger.statementOf(key, typed) ?? data.elsewhere });
-  return warning(openKeys(new Set(retired), ledger, afterRun), 'of these keys, which were replaced and not moved');
+  const afterRun: AfterRun = (data, key) => ({
+    ...data,
+    elsewhere: ledger.statementOf(key.view, typed) ?? data.elsewhere,
+  });
+  return warning(openKeys(retired, afterRun), 'of these keys, which were replaced and not moved');
 }
 
 /** Returns the labels of the keys that data may still need after the run. */
-const openKeys = (keys: Iterable<KeyEntry>, ledger: Ledger, afterRun: AfterRun): readonly string[] =>
-  [...keys].flatMap((key) => {
-    const data = ledger.openDataOf(key);
-    return data === null || isDataDone(afterRun(data, key)) ? [] : [shownName(key)];
+const openKeys = (keys: readonly Dossier[], afterRun: AfterRun): readonly string[] =>
+  keys.flatMap((key) => {
+    const data = openDataOf(key);
+    return data === null || isDataDone(afterRun(data, key)) ? [] : [shownName(key.view)];
   });
 
 function warning(labels: readonly string[], which: string): readonly string[] {

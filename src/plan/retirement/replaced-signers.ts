@@ -2,6 +2,7 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { DeviceIndex } from '../../gate/device-index.ts';
+import { isSigner, type Roles, type SignerKind, signerKind } from '../../gate/trust-rule.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
@@ -9,7 +10,6 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { type KeyRecord, shownName, usesIn } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { isSigner, type Roles, type SignerKind, signerKind } from '../../records/ledger/trust-rule.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { deletesSource } from '../steps/routes.ts';
 

@@ -9,12 +9,10 @@ import { dirname, resolve } from 'node:path';
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
 import { isPublicObject } from '../../device/adapter.ts';
 import type { ManifestRows } from '../../device/built-in/file-states.ts';
-import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
-import { formsOfKey, hasName, type Versioned } from '../../primitives/keys/key-name.ts';
+import { formsOfKey, type Versioned } from '../../primitives/keys/key-name.ts';
 import {
-  canReadData,
   carriesMark,
   type KeyRecord,
   type Locator,
@@ -36,10 +34,9 @@ import type { Choices, CurrentMigration, RowStatement, TrustStatement } from './
 import type { KeyEntry, KeyView, ObjectEntry } from './entry.ts';
 import type { Dated, LoggedStatement, NamedDevice, Witness } from './facts.ts';
 import { Folders } from './folders.ts';
-import { isDataDone, type ListedFile, ListedFiles, type OldData } from './listed-files.ts';
+import { type ListedFile, ListedFiles } from './listed-files.ts';
 import { NO_PROJECT, type Project } from './project.ts';
 import type { CheckedObject, CheckResult, Grounds, RecordHead, StoredRecord } from './records.ts';
-import { isSigner, isTrustedDirectly } from './trust-rule.ts';
 
 /** A device whose keys runs or checks have read. */
 export interface ReadDevice {
@@ -422,26 +419,6 @@ export class Ledger {
     return this.consentsOf(key.serial).flatMap((choices) => choices.namedSuccessorOf(key) ?? [])[0];
   }
 
-  /** True if the row of a replaced key names another successor. This is for screens: the gate asks the devices. */
-  awaitsAdoption(entry: KeyEntry): boolean {
-    const { arrival } = entry;
-    const name = arrival?.kind === 'successor' ? this.namedSuccessorOf(namedKey(entry)) : undefined;
-    return arrival !== undefined && name !== undefined && !hasName(arrival.locator, name);
-  }
-
-  /** True if a replaced signing key is known to lack its statement. This is for screens: the gate asks the devices. */
-  awaitsTrust(entry: KeyEntry): boolean {
-    const { locator, trust } = entry;
-    if (locator.class !== 'private' || entry.arrival?.kind !== 'successor' || entry.destroyed !== undefined)
-      return false;
-    const isNamed = this.trustIn(namedKey(entry)).length > 0;
-    if (trust === undefined)
-      return isSigner(locator.class, entry.everUses) && isTrustedDirectly(entry) === true && !isNamed;
-    if (trust.isOpen) return true;
-    // People can take a statement out of their migration again.
-    return trust.statement !== undefined && this.choicesOf(locator.serial).length > 0 && !isNamed;
-  }
-
   noteDevice(device: NamedDevice, by: Witness, isLeaving: boolean): ReadDevice {
     const known = this.devices.get(device.serial) ?? { device, by, isLeaving };
     if (isLeaving || !known.isLeaving) Object.assign(known, { by, isLeaving });
@@ -590,37 +567,6 @@ export class Ledger {
     for (let from = this.originOf(key); from && !origins.includes(from); from = this.originOf(from.locator))
       origins.push(from);
     return origins;
-  }
-
-  /**
-   * Returns the data that may still need this replaced key, or null if none does: the key has a copy or reads no data,
-   * or all listed files are in place and somebody has said that nothing else needs it.
-   */
-  openDataOf(key: KeyEntry | undefined): OldData | null {
-    const entry = key?.arrival?.kind === 'successor' ? (this.oldestOf(key) ?? key) : key;
-    if (entry?.arrival?.kind !== 'successor' || !canReadData(entry.locator.class, entry.uses)) return null;
-    const data = { files: this.filesOf(entry), elsewhere: this.statementOf(entry) };
-    return isDataDone(data) && !this.awaitsCutOver(entry) ? null : data;
-  }
-
-  /**
-   * True for a replaced key of a migration that keyferry cannot switch off, until its applications have changed to the
-   * successor. That is when its listed files are put in place, or when `migrate --cut-over` says so for a key without.
-   * A rotation of the old key needs a new cut-over.
-   */
-  awaitsCutOver(entry: KeyEntry, versions = entry.versions): boolean {
-    const { locator, arrival, uses } = entry;
-    const adapter = this.devices.get(locator.serial)?.device.adapter ?? '';
-    if (arrival?.kind !== 'successor' || canSwitchOffKeys({ adapter })) return false;
-    if (this.migrationsOf(locator.serial).length === 0) return false;
-    if (entry.isRotatedSinceCutOver(versions)) return true;
-    if (entry.cutOver === arrival.by.run) return false;
-    // A plain run of commit-data records no version, so any later version may be newer than that cut-over.
-    const confirmed = entry.cutOverVersion ?? entry.replacedVersion;
-    if (confirmed !== undefined && versions !== undefined && versions.latest > confirmed) return true;
-    if (!canReadData(locator.class, uses)) return false;
-    const files = this.filesOf(entry);
-    return files.length === 0 || files.some(({ place }) => place !== 'in-place');
   }
 
   /** The runs on which the facts of the ledger depend. */

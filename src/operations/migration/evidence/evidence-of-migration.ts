@@ -1,5 +1,6 @@
 /** Collects the files and the sentences for the evidence of a whole migration. */
 
+import { isEditedSince } from '../../../gate/assessment/open-keys.ts';
 import { groundsInWords } from '../../../gate/grounds.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { inBlocks, type NewFile } from '../../../primitives/storage/write-file.ts';
@@ -17,7 +18,6 @@ import {
   editedSentence,
   foundSentence,
   futureSentences,
-  isEditedSince,
   runsAfter,
 } from '../../status/verdicts.ts';
 import { type CheckRow, checkJson, checkReport, checkRow } from '../check/check-report.ts';

@@ -6,12 +6,15 @@
 
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../../../device/adapter.ts';
+import { type Dossier, dossierOf } from '../../../gate/assessment/dossier.ts';
+import { openDataOf } from '../../../gate/needs/unlisted-data.ts';
 import type { ShippedName } from '../../../playbook/shipped.ts';
 import { STAGES } from '../../../playbook/stages.ts';
 import { compareNames } from '../../../primitives/encoding/wording.ts';
 import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../../primitives/keys/key-record.ts';
 import { metaTargetOf, UNUSED_META_OBJECT } from '../../../primitives/keys/meta-object.ts';
 import { hasUnknownUses } from '../../../primitives/keys/unknown-uses.ts';
+import { viewOf } from '../../../records/ledger/entry.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import type { PlannedRoutes } from './planned-routes.ts';
 import type { Choice, SurveyRoute } from './routes.ts';
@@ -215,13 +218,18 @@ function knownFromRuns(record: KeyRecord, { destinations, ledger }: SurveyReques
   if (ledger?.folders.owns(record.locator)) {
     return { route: 'nothing', reason: 'opens the folder of a handover; handover-4-close deletes it' };
   }
-  const entry = destinations.length > 0 ? undefined : ledger?.find(record);
-  if (entry?.arrival === undefined) return undefined;
-  if (entry.arrival.kind !== 'successor') return { route: 'nothing', reason: 'has moved, according to earlier runs' };
+  const key = destinations.length > 0 ? undefined : arrivedKey(record, ledger);
+  if (key === undefined) return undefined;
+  if (!key.isReplaced) return { route: 'nothing', reason: 'has moved, according to earlier runs' };
   const reason = 'has a successor, according to earlier runs';
-  return ledger?.openDataOf(entry) === null
+  return openDataOf(key) === null
     ? { route: 'nothing', reason }
     : { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}` };
+}
+
+function arrivedKey(record: KeyRecord, ledger: SurveyRequest['ledger']): Dossier | undefined {
+  const key = ledger && dossierOf(ledger, viewOf(record));
+  return key?.arrival ? key : undefined;
 }
 
 /** For keys that have a successor already: its certificate and the data of the old key may still be missing. */
@@ -233,8 +241,8 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
     if (successor?.state === 'copied') return { route: 'nothing', reason: `the same key is on ${name}`, to: name };
     if (successor?.state === 'there') {
       // Without a run that replaced the key, nobody knows about its data.
-      const entry = ledger?.find(record);
-      const isDone = entry?.arrival !== undefined && ledger?.openDataOf(entry) === null;
+      const key = arrivedKey(record, ledger);
+      const isDone = key !== undefined && openDataOf(key) === null;
       if (isDone || !canReadData(record.class, usesIn(record.attributes)))
         return { route: 'nothing', reason, to: name };
       return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: STAGES.data.playbook };

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
+import { placesIn } from '../../../../src/gate/assessment/places.ts';
+import { nextStepOf } from '../../../../src/gate/assessment/retirement.ts';
+import { openDataOf } from '../../../../src/gate/needs/unlisted-data.ts';
 import { judgeRetirement } from '../../../../src/gate/waiting-time.ts';
-import { placesIn } from '../../../../src/operations/status/places.ts';
-import { nextStepOf } from '../../../../src/operations/status/retirement.ts';
 import type { RecordedRun } from '../../../../src/records/ledger/run-facts.ts';
 import type { PlanStepLine } from '../../../../src/records/plans/model.ts';
 import { upgradeHead } from '../../../../src/records/upgrade/plans.ts';
@@ -79,7 +80,7 @@ test('a key that was seen without uses gets them back with the rollback of its r
   const runs = [replaced, rolledBack(3, 'encryption-off'), rolledBack(4, 'decryption-off'), seen];
   const entry = (await ledgerAfter(...runs)).find(key);
   expect(entry?.uses).toEqual(['encrypt', 'decrypt']);
-  expect(entry && nextStepOf(entry)).toBe(1);
+  expect(entry && nextStepOf({ view: entry, ledgerEntry: entry })).toBe(1);
   expect(await placeAfter(runs)).toBe('openData/replaced');
 });
 
@@ -155,7 +156,7 @@ test('data needs a replaced key until its files are in place and somebody has sa
   const confirmed = recordedRun(5, 'encryption-off', [stored(key, 'migrated')], NOTHING);
   const open = async (...runs: readonly RecordedRun[]) => {
     const ledger = await ledgerAfter(replaced, ...runs);
-    const data = ledger.openDataOf(ledger.find(key));
+    const [data] = placesIn(ledger).keys.map(openDataOf);
     return data && [data.files.map(({ place }) => place), data.elsewhere];
   };
   expect(await open()).toEqual([[], null]);

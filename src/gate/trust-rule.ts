@@ -1,6 +1,6 @@
 /** Says which replaced keys need a statement about trust. The gate decides by it, and all forecasts use it. */
-import type { OtherObject } from '../../device/adapter.ts';
-import type { KeyClass, Usage } from '../../primitives/keys/key-record.ts';
+import type { OtherObject } from '../device/adapter.ts';
+import type { KeyClass, Usage } from '../primitives/keys/key-record.ts';
 
 export const isSigner = (keyClass: KeyClass, uses: readonly Usage[]): boolean =>
   keyClass === 'private' && uses.includes('sign');

@@ -1,0 +1,142 @@
+/** What the records say about an old key, and what a need can foresee from that without a device. */
+import type { DeviceKind } from '../../device/migration-abilities.ts';
+import { USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
+import type { Choices } from '../../records/ledger/current-migration.ts';
+import type { KeyEntry, KeyView, Objection } from '../../records/ledger/entry.ts';
+import type { FINDINGS, Finding } from '../../records/ledger/findings.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { ListedFile } from '../../records/ledger/listed-files.ts';
+import type { NamedObject } from '../../records/plans/key-list.ts';
+
+export interface Dossier {
+  readonly ledger: Ledger;
+  readonly view: Omit<KeyView, 'isLogin' | 'isLoneCertificate'>;
+  /** Only the gate reads this. Undefined if no run or check has seen the key. */
+  readonly ledgerEntry: KeyEntry | undefined;
+  /** Says whether the key or a successor is on another device. Retiring the old key does not change this. */
+  readonly arrival: 'moved' | 'replaced' | null;
+  /** True if the key has a successor, or will get one. */
+  readonly isReplaced: boolean;
+  /** Undefined if nobody has looked for a certificate. */
+  readonly isCertified: boolean | undefined;
+  /** True if the key has a CA certificate or a self-signed one. */
+  readonly isTrustAnchor: boolean;
+  /** True if the copy of this RSA key will probably lack a padding. Only a survey foresees that. */
+  readonly lacksPadding?: boolean;
+  /** True if a key service will get this HMAC key with a guessed hash. Only a survey foresees that. */
+  readonly lacksHash?: boolean;
+}
+
+/** The things that a check or a survey has just seen. They count more than the records. */
+type Seen = Partial<Omit<Dossier, 'ledger' | 'view' | 'ledgerEntry' | 'arrival'>> & {
+  readonly objection?: Objection;
+};
+
+export function dossierOf(
+  ledger: Ledger,
+  view: Dossier['view'],
+  { objection, isReplaced, ...seen }: Seen = {},
+): Dossier {
+  const entry = ledger.find(view);
+  const arrival = arrivalOf(entry);
+  const getsSuccessor = isReplaced ?? needsSuccessor(view, objection ?? entry?.objection);
+  return {
+    ledger,
+    view,
+    ledgerEntry: entry,
+    arrival,
+    isReplaced: arrival === null ? getsSuccessor : arrival === 'replaced',
+    isCertified: entry?.isCertified,
+    isTrustAnchor: entry?.isTrustAnchor === true,
+    ...seen,
+  };
+}
+
+export function arrivalOf(entry: KeyEntry | undefined): Dossier['arrival'] {
+  const kind = entry?.arrival?.kind;
+  if (kind === undefined) return null;
+  return kind === 'successor' ? 'replaced' : 'moved';
+}
+
+export const needsSuccessor = (
+  { exportable }: Pick<KeyView, 'exportable'>,
+  objection: Objection | undefined,
+): boolean => !exportable || objection?.cause?.code === 'needs-successor';
+
+/** Like `OldKey.uses`: the uses that the key has now, and those that it has ever had. */
+export function everUsesOf({ view, ledgerEntry }: Dossier): readonly Usage[] {
+  if (ledgerEntry === view) return ledgerEntry.everUses;
+  return USAGE_ATTRIBUTES.filter((use) => view.uses.includes(use) || ledgerEntry?.everUses.includes(use));
+}
+
+/** The parts of a migration on which its tasks depend. */
+export interface Route {
+  readonly from: DeviceKind;
+  readonly to: DeviceKind;
+  readonly choices: Choices;
+  /** The paths of the manifests under `data` and `deks`. */
+  readonly manifests: readonly string[];
+}
+
+export interface Outlook {
+  readonly migration: Route;
+  /** Set directly after `migrate` has done all that it can. An object that is left then needs a person. */
+  readonly attempt?: Attempt | undefined;
+  /**
+   * The paths of the files that a plan has found in place, although the ledger knows no conversion of them. They need
+   * only a cut-over, which records them.
+   */
+  readonly forgottenCutOvers?: ReadonlySet<string> | undefined;
+}
+
+export interface Attempt {
+  /** True if a stage has not run only because its option is missing. */
+  readonly lacksOption: boolean;
+}
+
+/** The listed files of a key that `migrate` must still process. */
+export interface OpenFiles {
+  /** Only the old key reads them. */
+  readonly old: readonly ListedFile[];
+  /** The files in `old` whose conversion shows their plaintext to this computer. */
+  readonly exposed: readonly ListedFile[];
+  /** Their results lie beside them. */
+  readonly ready: readonly ListedFile[];
+  readonly hasAny: boolean;
+}
+
+/** The migration, as it concerns one object. */
+export interface Prospect extends Route, Pick<Outlook, 'attempt'> {
+  readonly name: NamedObject;
+  readonly files: OpenFiles;
+}
+
+/** operations/status/tasks.ts says who must act on each kind. */
+export type NeedTask =
+  (typeof FINDINGS)[Finding]['task'] | 'subject' | 'changed-certificates' | 'plaintext' | 'file-cut-over' | 'cut-over';
+
+export interface Question {
+  /** False if earlier tasks or runs must come first. */
+  readonly isDue: boolean;
+  /** The listed files, if the question is about them and not about the key itself. */
+  readonly files?: readonly ListedFile[];
+}
+
+export interface Forecast {
+  /** Set if the records show that the proof would fail with this finding. No forecast says that a need is met. */
+  readonly finding?: Finding | undefined;
+  /** The questions that people will have to answer. `true` stands for one that is not due yet. */
+  readonly asks?: Readonly<Partial<Record<NeedTask, Question | boolean>>>;
+}
+
+/** Without a prospect, only the finding is asked for. */
+export type Foresee = (key: Dossier, prospect?: Prospect) => Forecast;
+
+/** Returns the task that settles an objection now, or null if a question of a forecast comes first. */
+export type Remedy = (objection: Objection, prospect: Prospect, key: Dossier | undefined) => NeedTask | null;
+
+export type Remedies = Readonly<Partial<Record<Finding, Remedy>>>;
+
+/** For a consent that people may have written since the last check. Only a new check can say whether it is enough. */
+export const unlessAnswered = (task: NeedTask, isAnswered: boolean, { attempt }: Prospect): NeedTask =>
+  isAnswered && attempt === undefined ? 'compare' : task;
