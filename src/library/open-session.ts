@@ -7,15 +7,15 @@ import { checkJson } from '../operations/migration/check/check-report.ts';
 import { type MigrationCallbacks, migrate } from '../operations/migration/migrate.ts';
 import type { MigrationResult } from '../operations/migration/result.ts';
 import { retire } from '../operations/migration/retire.ts';
-import { surveyDevice } from '../operations/migration/survey/survey-device.ts';
 import { surveyJson } from '../operations/migration/survey/survey-json.ts';
+import { surveyWithRoutes } from '../operations/migration/survey/survey-remarks.ts';
 import type { MigrationOptions as CommonOptions } from '../operations/migration/work.ts';
 import { findRun } from '../operations/project/find-run.ts';
 import { linkedHomes } from '../operations/project/linked-homes.ts';
 import { otherHomeOf, secondHomeNotice } from '../operations/project/named-migration.ts';
 import { readPlaybook } from '../operations/project/named-playbook.ts';
 import { readDevices } from '../operations/project/read-devices.ts';
-import { isMigrationFile, USUAL_MIGRATION } from '../operations/project/read-migration.ts';
+import { isMigrationFile, readMigrations, USUAL_MIGRATION } from '../operations/project/read-migration.ts';
 import { readRun, recordOf } from '../operations/project/read-run.ts';
 import { withDatabase } from '../operations/project/shared-database.ts';
 import type { ComparedItem, MigrationDocument, RollbackDocument } from '../operations/report/documents.ts';
@@ -224,9 +224,11 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
         });
       }),
     survey: (device, to = [], given = {}) =>
-      call(given, async ({ caller }, options) =>
-        parsed(surveyJson(await surveyDevice(caller, device, { ...options, to }))),
-      ),
+      call(given, async ({ caller }, options) => {
+        const { migrations } = await readMigrations(options.home, options);
+        const migrationFile = migrations.find(({ from, choices }) => from === device && choices !== undefined)?.file;
+        return parsed(surveyJson(await surveyWithRoutes(caller, device, { ...options, to, migrationFile })));
+      }),
     approvalRequest: (subject, { days } = {}) =>
       call({}, (_call, options) => statementsFor(subject, { ...options, days })),
     approve: (subject, approver, signature) =>

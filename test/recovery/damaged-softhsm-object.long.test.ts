@@ -57,7 +57,8 @@ test.for(
   await keyferry(['migrate', '--yes'], [{ signal: 'SIGKILL', kind: 'outcome', nth }]);
   damage(newFiles());
   const { code, text } = await keyferry(['migrate', '--yes']);
-  expect([code, text]).toEqual([1, expect.stringContaining('damaged secret key "pay"')]);
+  // The resumed run ends, and the next run of the same command meets the damaged key too.
+  expect([code, text]).toEqual([5, expect.stringContaining('damaged secret key "pay"')]);
   expect(newFiles()).toHaveLength(1);
   expect(await keyferry(['check'])).toMatchObject({ code: 5 });
   tool(/`(pkcs11-tool .*?)`/.exec(text)?.[1] ?? 'false');

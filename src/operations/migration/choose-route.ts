@@ -14,14 +14,15 @@ import { groupBy } from '../../primitives/lists-by-key.ts';
 import { viewOf } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { keyIdInCell } from '../../records/ledger/prepared-keys.ts';
+import { hasCause } from '../../records/plans/causes.ts';
 import { type Listing, namedSuccessorIn, preparedCellIn } from '../../records/plans/key-list.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { editedCopies } from '../project/named-playbook.ts';
+import type { BlockedKey } from '../status/command-tasks.ts';
 import { asksForAnother } from './late-corrections.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys, listingOf, type OpenMigration } from './progress.ts';
 import { givenInputs, planStage, type Stage } from './stage.ts';
-import { questionsIn } from './stage-tasks.ts';
 import { type Refusal, replacingStage, type SurveyedKey } from './survey/survey.ts';
 
 /** `playbook` is the shipped one whose stage takes the key. For a key without a route, its plan shows the block. */
@@ -242,6 +243,25 @@ export function routeOfItem(item: PlanItem, playbook: string): Route {
   const isAwaited = kind === 'replace' && source.kind === 'key' && namedSuccessorIn(source) !== undefined;
   const isQuestion = isAwaited || questionsIn(item).length > 0;
   return isQuestion ? { kind, playbook, question: reason } : { kind: 'none', reason, playbook };
+}
+
+/** Each row has the cause of a block, and the task that asks for the input. */
+const INPUTS = [
+  ['lacks-usage', 'usage'],
+  ['lacks-hash', 'hash'],
+  ['lacks-domains', 'domains'],
+  ['lacks-subject', 'subject'],
+  ['lost-certificates', 'lost-certificates'],
+  ['lost-restrictions', 'lost-restrictions'],
+] as const;
+
+/** Returns the inputs for which a plan blocks the item. No input lifts the refusal of a type. */
+export function questionsIn(item: PlanItem): readonly Omit<BlockedKey, 'object'>[] {
+  const { causes = [] } = item;
+  return INPUTS.filter(([code]) => hasCause(item, code) && !hasCause(item, 'refused-type')).map(([code, input]) => ({
+    input,
+    values: causes.flatMap((cause) => (cause.code === code && cause.values) || []),
+  }));
 }
 
 const nameOf = ({ source }: PlanItem): string => (source.kind === 'key' ? locatorName(source.record.locator) : '');

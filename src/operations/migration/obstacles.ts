@@ -4,30 +4,23 @@ import { canCopyObjects } from '../../device/migration-abilities.ts';
 import { listedName } from '../../plan/selection/listed-keys.ts';
 import { bringsObjects, STAGES } from '../../playbook/stages.ts';
 import { keptName } from '../../primitives/keys/compact-record.ts';
-import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
+import { type KeyRecord, locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import type { CheckResult, ListedObject } from '../../records/ledger/records.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import type { Plan } from '../../records/plans/model.ts';
 import { type BlockedKey, inputTasks } from '../status/command-tasks.ts';
 import { nameOfObject } from '../status/open-objects.ts';
 import type { Task } from '../status/tasks.ts';
-import { type Routes, routeOfItem } from './choose-route.ts';
+import { questionsIn, type Routes, routeOfItem } from './choose-route.ts';
 import { isListed } from './listed-objects.ts';
 import type { OpenMigration } from './progress.ts';
 import type { Stage } from './stage.ts';
-import { questionsIn } from './stage-tasks.ts';
 
 /** The part of a check's result that says why `migrate` cannot bring the object now, or that it will replace it. */
 export type Obstacle = Pick<CheckResult, 'blocked' | 'cause'>;
 
 /** Returns undefined for an object whose route nobody has chosen now. */
 export type ObstacleOf = (object: ListedObject) => Obstacle | undefined;
-
-const asking = ({ input, values }: Omit<BlockedKey, 'object'>): Obstacle['cause'] => ({
-  code: 'lacks-input',
-  question: input,
-  values,
-});
 
 export class Obstacles {
   readonly #work: OpenMigration;
@@ -38,7 +31,8 @@ export class Obstacles {
   readonly #unplanned = new Set<string>();
   /** The `listedName` of each object that the stage `objects` copies. */
   readonly #copied = new Set<string>();
-  readonly #offers: BlockedKey[] = [];
+  /** The inputs that each blocked key lacks, by its `locatorName`. */
+  readonly #questions = new Map<string, readonly BlockedKey[]>();
   #hasAllPlans = false;
 
   constructor(work: OpenMigration, routes: Routes, listed: ReadonlyMap<string, unknown> | null) {
@@ -52,16 +46,26 @@ export class Obstacles {
         if (route.kind === 'replace' && refusal) this.#obstacles.set(name, { cause: { code: 'needs-successor' } });
         continue;
       }
-      const offer = route.replacedWith && ({ input: 'successor', values: [route.replacedWith] } as const);
-      this.#obstacles.set(name, { blocked: route.reason, cause: offer && asking(offer) });
-      const object = { name: namedKey(record), label: shownName(record), hasArrived: false };
-      if (offer !== undefined) this.#offers.push({ ...offer, object });
+      this.#obstacles.set(name, { blocked: route.reason });
+      if (route.replacedWith) this.#ask(name, record, [{ input: 'successor', values: [route.replacedWith] }]);
     }
   }
 
-  /** The question whether the exportable keys that cannot move shall get successors. */
-  get offer(): readonly Task[] {
-    return inputTasks(this.#offers);
+  #ask(name: string, record: KeyRecord, questions: readonly Omit<BlockedKey, 'object'>[]): void {
+    const [first] = questions;
+    if (first === undefined) return;
+    const cause = { code: 'lacks-input', question: first.input, values: first.values } as const;
+    this.#obstacles.set(name, { ...this.#obstacles.get(name), cause });
+    const object = { name: namedKey(record), label: shownName(record), hasArrived: false };
+    this.#questions.set(
+      name,
+      questions.map((question) => ({ ...question, object })),
+    );
+  }
+
+  /** The tasks that ask for the inputs which the blocked keys lack. */
+  get questions(): readonly Task[] {
+    return inputTasks([...this.#questions.values()].flat());
   }
 
   /** The list or an input can block an object for which the survey has found a route. */
@@ -69,9 +73,7 @@ export class Obstacles {
     for (const item of bringsObjects(stage) ? items : []) {
       if (item.source.kind !== 'key') continue;
       const name = (stage === 'objects' ? listedName : locatorName)(item.source.record.locator);
-      const [question] = questionsIn(item);
-      if (question !== undefined && this.#obstacles.get(name)?.blocked === undefined)
-        this.#obstacles.set(name, { cause: asking(question) });
+      if (this.#obstacles.get(name)?.blocked === undefined) this.#ask(name, item.source.record, questionsIn(item));
       // A plan file also blocks the keys that have changed since it was made, although they have a route.
       if (stage === 'escrow' || pinned !== undefined) continue;
       if (stage === 'objects') this.#copied.add(name);

@@ -90,7 +90,7 @@ function foreseenBy(
     ((kind === 'file-cut-over' || kind === 'cut-over') && given.cutOver);
   const isAdopted = ({ kind, count }: Task): boolean => kind === 'rollover' && count <= stageTasks.adopting;
   // A key that is blocked until its hash is named gets no guessed one.
-  const unnamed = stageTasks.inputs.find(({ kind }) => kind === 'hash')?.count ?? 0;
+  const unnamed = found.obstacles.questions.find(({ kind }) => kind === 'hash')?.count ?? 0;
   const isNeverGuessed = ({ kind, count }: Task): boolean => kind === 'guessed-hash' && count <= unnamed;
   // A stage may be about to create the key with the right hash or usage. The check after it reports what is left.
   const isCreating = planned.statuses.some(
@@ -100,10 +100,15 @@ function foreseenBy(
   const ofSurvey = found.foreseen
     .flatMap((task) => stageTasks.remainderOf(task, planned.certified))
     .filter((task) => ![isGiven, isAdopted, isNeverGuessed, isBeingCorrected].some((is) => is(task)));
-  const ofPlans = [...stageTasks.inputs, ...stageTasks.futureLosses, ...optionTasks(planned.statuses, given)];
+  const ofPlans = [
+    ...found.obstacles.questions,
+    ...stageTasks.sharedIvs,
+    ...stageTasks.futureLosses,
+    ...optionTasks(planned.statuses, given),
+  ];
   const isLarger = (task: Task): boolean =>
     ofSurvey.every(({ kind, count }) => kind !== task.kind || count <= task.count);
-  return mergeTasks(ofSurvey, [...ofPlans.filter(isLarger), ...found.obstacles.offer]);
+  return mergeTasks(ofSurvey, ofPlans.filter(isLarger));
 }
 
 /** The plans of all stages, before anybody has confirmed them. */

@@ -16,7 +16,7 @@ import type { GivenConsents } from './stage-status.ts';
 import { awaitsRecipient } from './stage-status.ts';
 import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
 
-interface Attempt extends Pick<FoundStages, 'listed' | 'versions' | 'dueRequests'> {
+interface Attempt extends Pick<FoundStages, 'listed' | 'versions' | 'dueRequests' | 'obstacles'> {
   readonly planned: PlannedStages;
   readonly stageTasks: StageTasks;
   readonly given: GivenConsents;
@@ -51,7 +51,7 @@ export class RemainingWork {
       else this.#own.push({ object, obstacle: waitsForPlaintext(object) ? 'plaintext' : undefined });
     }
     this.#work = work;
-    this.#planned = [...stageTasks.inputs, ...options];
+    this.#planned = [...attempt.obstacles.questions, ...stageTasks.sharedIvs, ...options];
     this.#lacksOption =
       options.length > 0 || planned.statuses.some((each) => awaitsRecipient(each) || each.hasSharedIv);
     this.#remarks = {

@@ -1,32 +1,19 @@
-/** Finds the tasks that only the plans of the stages show: blocked keys, lost uses and missing options. */
+/** Finds the tasks that only the plans of the stages show: lost uses, shared IVs and missing options. */
 
 import { listedName } from '../../plan/selection/listed-keys.ts';
 import { isConverting } from '../../playbook/stages.ts';
-import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
-import { causeIn, hasCause } from '../../records/plans/causes.ts';
-import { namedKey, namedSuccessorIn } from '../../records/plans/key-list.ts';
+import { causeIn } from '../../records/plans/causes.ts';
+import { namedSuccessorIn } from '../../records/plans/key-list.ts';
 import { isLostUse } from '../../records/plans/lost-uses.ts';
 import type { Plan, PlanItem } from '../../records/plans/model.ts';
-import { type BlockedKey, consentTasks, inputTasks, lossTasks, sharedIvTasks } from '../status/command-tasks.ts';
+import { consentTasks, lossTasks, sharedIvTasks } from '../status/command-tasks.ts';
 import type { Task } from '../status/tasks.ts';
 import type { Stage } from './stage.ts';
 import type { GivenConsents } from './stage-status.ts';
 import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } from './stage-status.ts';
 
-/** Each row has the cause of a block, and the task that asks for the input. */
-const INPUTS = [
-  ['lacks-usage', 'usage'],
-  ['lacks-hash', 'hash'],
-  ['lacks-domains', 'domains'],
-  ['lacks-subject', 'subject'],
-  ['lost-certificates', 'lost-certificates'],
-  ['lost-restrictions', 'lost-restrictions'],
-] as const;
-
 export class StageTasks {
-  /** The keys that are blocked until the migration has an input, by `locatorName`. */
-  readonly #blocked = new Map<string, readonly BlockedKey[]>();
   /** The keys that get their escrow copies from the plans, by `listedName`. */
   readonly #escrowed = new Set<string>();
   readonly #allowedLosses: readonly string[];
@@ -41,7 +28,7 @@ export class StageTasks {
   }
 
   add({ name }: Stage, { head, items }: Plan): void {
-    for (const item of items) if (item.action === 'block') this.#addBlocked(item);
+    for (const item of items) this.#sharedIvs.push(...(causeIn(item, 'shared-iv')?.values ?? []));
     for (const { action, source } of name === 'escrow' && head.blocks.length === 0 ? items : [])
       if (action === 'move' && source.kind === 'key') this.#escrowed.add(listedName(source.record.locator));
     this.adopting += items.filter(isAdopting).length;
@@ -54,26 +41,14 @@ export class StageTasks {
       this.#weakened += Math.max(...group.map(({ count }) => count));
   }
 
-  #addBlocked(item: PlanItem): void {
-    const { source } = item;
-    this.#sharedIvs.push(...(causeIn(item, 'shared-iv')?.values ?? []));
-    const questions = questionsIn(item);
-    if (source.kind !== 'key' || questions.length === 0) return;
-    const object = { name: namedKey(source.record), label: shownName(source.record), hasArrived: false };
-    this.#blocked.set(
-      locatorName(object.name),
-      questions.map((question) => ({ ...question, object })),
-    );
-  }
-
   /** Takes the keys out of a foreseen task for which the plans do that task. `certified` has their `listedName`. */
   remainderOf(task: Task, certified: ReadonlySet<string>): readonly Task[] {
     if (task.kind === 'escrow') return without(task, this.#escrowed);
     return task.kind === 'certificates' || task.kind === 'changed-certificates' ? without(task, certified) : [task];
   }
 
-  get inputs(): readonly Task[] {
-    return [...inputTasks([...this.#blocked.values()].flat()), ...sharedIvTasks(this.#sharedIvs)];
+  get sharedIvs(): readonly Task[] {
+    return sharedIvTasks(this.#sharedIvs);
   }
 
   /** After the runs, the check names the uses that are really lost. */
@@ -88,15 +63,6 @@ function without(task: Task, settled: ReadonlySet<string>): readonly Task[] {
   const count = task.count > task.objects.length ? Math.max(objects.length, task.count - settled.size) : objects.length;
   const isDue = task.isDue && (count > objects.length || objects.some(({ hasArrived }) => hasArrived));
   return count === 0 ? [] : [{ ...task, objects, count, isDue }];
-}
-
-/** Returns the inputs for which a plan blocks the item. No input lifts the refusal of a type. */
-export function questionsIn(item: PlanItem): readonly Omit<BlockedKey, 'object'>[] {
-  const { causes = [] } = item;
-  return INPUTS.filter(([code]) => hasCause(item, code) && !hasCause(item, 'refused-type')).map(([code, input]) => ({
-    input,
-    values: causes.flatMap((cause) => (cause.code === code && cause.values) || []),
-  }));
 }
 
 const isAdopting = ({ action, source }: PlanItem): boolean =>
