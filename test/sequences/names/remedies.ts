@@ -35,6 +35,9 @@ const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
 const ADOPTION = /adopt that key with: (keyferry run .*?prefix=(\S+))/g;
 
 const FOR_SCREENS: readonly Remedy<Scene>[] = [
+  // The job seems over while old keys remain. The manual says to update the lists after a rename.
+  [/Next: keyferry evidence/, correctDecisions],
+  [/Next: keyferry evidence/, correctList],
   [/keys\.csv:\d+|give it a row in keys\.csv/, correctList],
   [/changed since the decision|leave\.csv(?::\d+|.*(?:fits|names|matches) (?:no|several))/, correctDecisions],
   [/switch the uses on again with the tools of the device/, switchAllOn],
