@@ -176,7 +176,7 @@ export class OtherComputers implements SharedRecords {
   /** `dismissed` is a computer whose objections people set aside. Throws `problem`, or `usage` for an unknown name. */
   beginCheck(ledger: Ledger, serial: string, dismissed: string | undefined): void {
     if (this.problem !== undefined) throw this.problem;
-    const names = this.#checksOf(serial).flatMap((check) => (this.#isOwn(check) ? [] : check.computer));
+    const names = this.#checksOf(ledger, serial).flatMap((check) => (this.#isOwn(check) ? [] : check.computer));
     if (dismissed !== undefined && !names.includes(dismissed))
       throw new KeyferryError('usage', `No other computer ${dismissed} has checked this device; nothing was done.`, {
         hint: names.length === 0 ? 'Leave out --without-computer.' : `Choose among: ${[...new Set(names)].join(', ')}`,
@@ -190,17 +190,16 @@ export class OtherComputers implements SharedRecords {
     this.#checking = { files, dismissed };
   }
 
-  #checksOf(serial: string): readonly SharedCheck[] {
-    return this.#checks.filter(({ head }) => head.device.serial === serial);
+  /** Includes the checks from before a restore on other hardware. */
+  #checksOf({ names }: Ledger, serial: string): readonly SharedCheck[] {
+    return this.#checks.filter(({ head }) => names.serialsOf(serial).includes(head.device.serial));
   }
 
   /** Adds the review to the result of a check, and the objects that only another computer has seen and still needs. */
   async endCheck(ledger: Ledger, head: RecordHead, objects: readonly CheckedObject[]) {
     const { serial } = head.device;
-    const checks = this.#checksOf(serial);
-    const seen = new Map(
-      this.#objections.size === 0 ? [] : objects.map((object) => [nameOfObject(serial, object), object.result]),
-    );
+    const checks = this.#checksOf(ledger, serial);
+    const seen = resultsByName(ledger, serial, this.#objections.size === 0 ? [] : objects);
     // The gate has compared the time of a receipt only if it has cleared the key. Any other receipt may be an old one.
     const hasFolder = head.others.some(isFolder);
     const seenAtOf = (result: CheckResult): number | undefined => (hasFolder && !isCleared(result) ? 0 : undefined);
@@ -235,6 +234,22 @@ export class OtherComputers implements SharedRecords {
       objects: [...objects, ...added.values()],
     };
   }
+}
+
+/** An objection has the name that its object had then, so each result is also found under the former names. */
+function resultsByName(
+  { names }: Ledger,
+  serial: string,
+  objects: readonly CheckedObject[],
+): ReadonlyMap<string, CheckResult> {
+  const former = objects.flatMap((object) => {
+    const earlier =
+      'key' in object
+        ? names.formerNames(object.key.locator).map(nameOfKey)
+        : names.serialsOf(serial).map((each) => nameOfObject(each, object));
+    return earlier.map((name) => [name, object.result] as const);
+  });
+  return new Map([...former, ...objects.map((object) => [nameOfObject(serial, object), object.result] as const)]);
 }
 
 async function hasOpenObject({ lines }: StoredRecord): Promise<boolean> {

@@ -58,6 +58,17 @@ export const IN_CI: readonly Pinned[] = [
     'relabel source fixed-aes',
   ),
   pin('step 2 is taken on a slow clock', 'copies', 3, 'wait', 'clock -365 once', 'retire 2'),
+  {
+    ...pin(
+      'the old HSM is restored after another computer has objected',
+      'kms',
+      1,
+      'rollback migrate',
+      'check',
+      'restore source aes',
+    ),
+    hasTwoComputers: true,
+  },
 ];
 
 export const ONLY_IN_SOAK: readonly Pinned[] = [
