@@ -156,3 +156,13 @@ test('migrate refuses exactly those inputs that no stage would pass on', async (
       error: { code: 'input-invalid' },
     });
 });
+
+test('the listed file of a key that stays behind blocks nothing when the old device can go', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('fixed-', 1, { isExportable: false });
+  await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', '1');
+  fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Anna,nobody needs its data\n');
+  fixture.describe('data: data/files.csv\nleave: leave.csv');
+  const { check, runs } = await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+  expect([runs, check?.canGo, check?.notes.join()]).toEqual([[], true, expect.stringContaining('sample-1.bin')]);
+});

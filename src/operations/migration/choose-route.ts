@@ -23,7 +23,7 @@ import { asksForAnother } from './late-corrections.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { chosenKeys, listingOf, type OpenMigration } from './progress.ts';
 import { givenInputs, planStage, type Stage } from './stage.ts';
-import { type Refusal, replacingStage, type SurveyedKey } from './survey/survey.ts';
+import { hasSuccessor, isReplaced, type Refusal, replacingStage, type SurveyedKey } from './survey/survey.ts';
 
 /** `playbook` is the shipped one whose stage takes the key. For a key without a route, its plan shows the block. */
 export type Route =
@@ -97,12 +97,6 @@ function chooseRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, fact
   if (replacedWith !== undefined) return { ...planned, replacedWith };
   return refusal === undefined ? planned : { ...planned, reason: withoutSuccessor(work, key, planned.reason) };
 }
-
-const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
-
-/** The data or the certificate of such a key may still be open, which is the work of other stages. */
-const hasSuccessor = (key: SurveyedKey): boolean =>
-  isReplaced(key) && key.to !== undefined && replacingStageOf(key.by) === undefined;
 
 /**
  * A MAC key gets a successor too, and so does a pair that only derives. Whether anything still needs the old key is

@@ -11,6 +11,7 @@ import type { OpenWorkDocument } from '../report/documents.ts';
 import { openWorkJson } from '../report/open-work-json.ts';
 import { mergeTasks, type Task } from '../status/tasks.ts';
 import { certificateStages, type FoundStages, fileStages, findKeyStages, objectStages } from './find-stages.ts';
+import { namesOfLeftKeys } from './left-files.ts';
 import type { PlanDraft } from './plan-draft.ts';
 import { PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
@@ -38,7 +39,13 @@ export async function planMigration(
   const { options } = work;
   const file = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work, leave) : undefined;
   const since = options.dryRun ? null : await markClaims(options.home);
-  const found = await findKeyStages(work, leave, saved ?? file);
+  const found = await findKeyStages(work, leave, {
+    appeared: saved?.appeared,
+    surveyed(keys, listed, names) {
+      if (leave !== null) work.surveyed.leftNames = namesOfLeftKeys(keys, leave, names);
+      return (saved ?? file)?.surveyed(keys, listed, names);
+    },
+  });
   const stages = (await saved?.stages(work, found.unplanned)) ?? [
     ...found.stages,
     ...(await objectStages(work, found)),

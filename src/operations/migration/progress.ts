@@ -39,7 +39,7 @@ export interface OpenMigration extends Work {
   /** The names of the simulated ones among the old, the new and the escrow device. */
   readonly simulated: readonly string[];
   /** Has the serial number of the old device as soon as the command has surveyed it. */
-  readonly surveyed: { serial?: string; hasGoneKeys?: boolean };
+  readonly surveyed: { serial?: string; hasGoneKeys?: boolean; leftNames?: ReadonlySet<string> };
   readonly list: KeyList | undefined;
   /** The playbook that moves keys to a device of this kind, or undefined if keyferry has none. */
   readonly mover: string | undefined;

@@ -9,7 +9,7 @@ import type { AdapterSpec } from '../../../device/adapter.ts';
 import { type Dossier, dossierOf } from '../../../gate/assessment/dossier.ts';
 import { openDataOf } from '../../../gate/needs/unlisted-data.ts';
 import type { ShippedName } from '../../../playbook/shipped.ts';
-import { STAGES } from '../../../playbook/stages.ts';
+import { replacingStageOf, STAGES } from '../../../playbook/stages.ts';
 import { compareNames } from '../../../primitives/encoding/wording.ts';
 import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../../primitives/keys/key-record.ts';
 import { metaTargetOf, UNUSED_META_OBJECT } from '../../../primitives/keys/meta-object.ts';
@@ -92,6 +92,12 @@ export function replacingStage(record: KeyRecord, isRefused = false): 'replace' 
   if (keyClass === 'secret') return 'replace';
   return keyClass === 'private' && (sign || decrypt || unwrap || derive) ? 'replace-pairs' : undefined;
 }
+
+export const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-encrypt' || route === 're-issue';
+
+/** The data or the certificate of such a key may still be open, which is the work of other stages. */
+export const hasSuccessor = (key: SurveyedKey): boolean =>
+  isReplaced(key) && key.to !== undefined && replacingStageOf(key.by) === undefined;
 
 export function survey(request: SurveyRequest): SurveyedKey[] {
   const { keys, certificates, now } = request;
