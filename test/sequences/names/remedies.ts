@@ -10,7 +10,7 @@ import type { Habit } from './jobs.ts';
 import { changeTags, pointAlias } from './kms.ts';
 import { isSameName, type Name, type NamedKey, publicLabelFor } from './named-key.ts';
 import { listKey, stateInRow, writeManifest, writePapers } from './papers.ts';
-import { hasStatement, newStatement } from './statements.ts';
+import { hasStatement, isLeft, newStatement } from './statements.ts';
 import { relabelPublicKey, switchOn } from './token.ts';
 import { isPair, type OldKey, standsFor, type World } from './world.ts';
 
@@ -57,7 +57,7 @@ const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/(?:key|tag) (\S+) .*keyferry:given-up/, giveUp],
   [/it may be the .* under a new name, but it cannot prove that/, clearDoubt],
   [/the (label|id) that its applications were given finds another key/, settleGivenName],
-  [/new-label/, chooseName],
+  [/new-label|column new-id/, chooseName],
   [/rename (?:that key|one of them)/, renameRivals],
   [/switch (?:these|the|its) uses on again|let it sign \(CKA_SIGN\) with the tool/, switchOnAgain],
 ];
@@ -112,13 +112,15 @@ function changing(value: () => unknown, step: string, change: () => void): strin
   return JSON.stringify(value()) === before ? null : step;
 }
 
-function correctList({ world }: Scene): string | null {
+function correctList({ world, screen }: Scene): string | null {
+  const isSuperfluous = (old: OldKey): boolean =>
+    old.isDeleted || isLeft(world, old) || (screen.includes('names the same key') && !world.onSource(old));
   return changing(
     () => [...(world.facts.rows ?? [])],
     'give each key a row with its present name',
     () => {
-      for (const old of world.oldKeys) listKey(world, old);
-      for (const old of world.facts.oldKeys) if (old.isDeleted) world.facts.rows?.delete(world.indexOf(old));
+      for (const old of world.oldKeys) if (world.onSource(old)) listKey(world, old);
+      for (const old of world.facts.oldKeys) if (isSuperfluous(old)) world.facts.rows?.delete(world.indexOf(old));
     },
   );
 }
