@@ -11,6 +11,7 @@ import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { isDataDone, type OldData } from '../../records/ledger/listed-files.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
+import { outranks } from '../../records/order/moment.ts';
 import { DATA_REASONS, lacksCutOver } from '../../records/plans/causes.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
@@ -61,7 +62,8 @@ function ofUncomparedKey(key: KeyAtRisk): Answer {
 
 const OUTDATED_DIRECTORY =
   'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; ' +
-  'use the current directory, or give the list to reencrypt-data; if no list exists, say so with --override';
+  'use the current directory, or give the list to reencrypt-data; if no list exists, switch the uses on again with ' +
+  'the tools of the device and repeat steps 1 and 2, or say so with --override in a single playbook';
 
 function ofReplacedKey(key: KeyAtRisk): Answer {
   const { ledger } = key.context;
@@ -84,6 +86,8 @@ function ofReplacedKey(key: KeyAtRisk): Answer {
 
 function isSwitchedOffByOthers({ entry, bound }: OldKey): boolean {
   if (entry === undefined || bound.description.capabilities.hasFixedUsage) return false;
+  // Somebody has switched the key on again since, so this directory takes the retirement from its beginning.
+  if (outranks(entry.worked, entry.decryption)) return false;
   if (entry.decryption?.state === 'found') return true;
   // Step 2 accepts a key that no longer encrypts, also if no run here has switched that off.
   const couldEncrypt = entry.everUses.some((use) => use === 'encrypt' || use === 'wrap');
