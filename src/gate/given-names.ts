@@ -2,11 +2,13 @@
  * Applications keep the name that they were given, also if somebody renames the copy or successor afterwards. This file
  * looks up which key that name finds now. It asks no device while the new key still has that name.
  */
+
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf } from '../device/conventions.ts';
 import { applicationName } from '../primitives/keys/application-name.ts';
-import { type Locator, labelHex, locatorName } from '../primitives/keys/key-record.ts';
-import { namedKey } from '../records/plans/key-list.ts';
+import { type KeyRecord, type Locator, labelHex, locatorName, type NewName } from '../primitives/keys/key-record.ts';
+import type { Ledger } from '../records/ledger/ledger.ts';
+import { type NamedObject, namedKey } from '../records/plans/key-list.ts';
 import type { GateContext } from './context.ts';
 import type { Rival } from './copy/description.ts';
 import type { DeviceIndex } from './device-index.ts';
@@ -29,10 +31,20 @@ export function isChosenId(old: BoundDevice, holder: BoundDevice, isOldId: boole
   return allowsEqualLabels === true && (!isOldId || old.settings.adapter === holder.settings.adapter);
 }
 
+/** The row of a key with versions gives each later version its new label, followed by the number of that version. */
+function listedName(ledger: Ledger, record: KeyRecord): NewName | undefined {
+  const nameOf = (key: NamedObject): NewName | undefined =>
+    ledger.choicesOf(record.locator.serial).flatMap((choices) => choices.newNameOf(key) ?? [])[0];
+  const { versionOf, label, locator } = record;
+  const row = nameOf(namedKey(record));
+  if (versionOf === undefined || nameOf(locator) !== undefined) return row;
+  return row?.label === undefined ? undefined : { label: row.label + label.slice(versionOf.length) };
+}
+
 /** Returns the labels or ids by which applications may search. A list that names the present one has replaced them. */
 export function givenNames({ ledger }: GateContext, old: OldKey, { on, locator }: NewKey, part: Part): string[] {
   const { record } = old;
-  const [row] = ledger.choicesOf(record.locator.serial).flatMap((choices) => choices.newNameOf(namedKey(record)) ?? []);
+  const row = listedName(ledger, record);
   const hexOf = (name: typeof row): string | undefined =>
     part === 'id' ? name?.id : name?.label === undefined ? undefined : labelHex(name.label);
   const listed = hexOf(row);

@@ -71,6 +71,17 @@ describe('one secret has two names, and one of them is left behind', () => {
   });
 });
 
+test('a key stays behind after it has swapped its label with a moved key', async () => {
+  const fixture = new MigrationFixture();
+  for (const label of ['orders', 'junk']) await generateSecret(fixture, label);
+  fixture.write('leave.csv', 'label,by,reason\njunk,Ada,a test key\n');
+  fixture.describe('leave: leave.csv');
+  await fixture.migrate(0);
+  await rename(fixture, 'source', { junk: { LABEL: 'spare' }, orders: { LABEL: 'junk' }, spare: { LABEL: 'orders' } });
+  for (let count = 0; count < 2; count += 1) expect(work(await fixture.migrate(0))).toEqual({});
+  expect(await fixture.labels('target')).toEqual(['orders']);
+});
+
 describe('the statement in a row', () => {
   const ROWS =
     'label,elsewhere\nprevious,"its data was converted, says Ada"\ncurrent,\ninbox,"no mail is left, says Ada"\n';

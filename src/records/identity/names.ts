@@ -70,6 +70,8 @@ export class Names implements NamesOfKeys {
   readonly #isTaken = new Map<string, boolean>();
   /** Maps the name of a key to the recorded name to which only a hint connects it. */
   readonly #hints = new Map<string, Hint>();
+  /** Maps the name of each renamed key that a check has left behind to the reason in its row. */
+  readonly leftBehind = new Map<string, string>();
   /** Maps a serial number to those under which the keys of that device were recorded before. */
   readonly #formerSerials = new Map<string, readonly string[]>();
 

@@ -15,6 +15,7 @@ import {
   formsOfShownLabel,
   type Versioned,
 } from '../../primitives/keys/key-name.ts';
+import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
@@ -86,6 +87,8 @@ export const formsOfObject = (object: NamedObject): readonly string[] => [
 interface Match {
   readonly row: Row;
   readonly form: string;
+  /** Set if the object no longer has the name in the row, so that it is no rival of the one that has it. */
+  readonly isBound?: true;
 }
 
 export class LeaveList {
@@ -146,8 +149,8 @@ export class LeaveList {
     const first = new Map<Row, string>();
     this.#rivals.clear();
     for (const object of objects)
-      for (const { row, form } of this.#rowsUnderAnyName(object)) {
-        if (formsOfAllVersions(object).includes(form)) continue;
+      for (const { row, form, isBound } of this.#rowsUnderAnyName(object)) {
+        if (isBound || formsOfAllVersions(object).includes(form)) continue;
         const [identity, earlier] = [identityOf(object), first.get(row)];
         if (earlier === undefined) first.set(row, identity);
         else if (earlier !== identity)
@@ -165,9 +168,17 @@ export class LeaveList {
 
   #rowsUnderAnyName(object: NamedObject): readonly Match[] {
     const rows = this.#rowsNaming(object);
-    return rows.length > 0
-      ? rows
-      : (this.names?.underFormerNames(object) ?? []).flatMap((name) => this.#rowsNaming(name));
+    if (rows.length > 0 || this.names === undefined) return rows;
+    const former = this.names.underFormerNames(object).flatMap((name) => this.#rowsNaming(name));
+    return former.length > 0 ? former : this.#boundRows(object as NamedObject & Locator, this.names);
+  }
+
+  /** A decision stays with the key about which it was made, even if another key has taken the name in its row. */
+  #boundRows(key: NamedObject & Locator, names: Names): readonly Match[] {
+    const reason = names.leftBehind.size === 0 ? undefined : names.leftBehind.get(locatorName(key));
+    if (reason === undefined) return [];
+    const rows = names.formerNames(key).flatMap(({ id, label }) => this.#rowsNaming({ ...key, id, label }));
+    return rows.flatMap((match) => (match.row.reason === reason ? { ...match, isBound: true } : []));
   }
 
   #doubtAboutSpaces(label: string): string | undefined {

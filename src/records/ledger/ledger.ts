@@ -198,6 +198,7 @@ export class Ledger {
     }));
     await this.project.recordRenames(renames);
     this.keyObjects.rename(renames);
+    this.#noteLeftBehind();
     [this.#pairs, this.#oldest, this.#origins, this.#predecessors] = [undefined, undefined, undefined, undefined];
   }
 
@@ -211,7 +212,18 @@ export class Ledger {
       const isListed = listed !== undefined && isAtLeast(seen, listed) && rankOf(listed) >= names.newestAt;
       if (isListed && destroyed === undefined && !doubted.has(locatorName(locator))) names.notePresent(locator);
     }
+    this.#noteLeftBehind();
     this.#forgetRestoredDevices();
+  }
+
+  /** The lists outlive the ledger in a command, and know only the names. */
+  #noteLeftBehind(): void {
+    const { leftBehind, renames } = this.names;
+    leftBehind.clear();
+    for (const { to: locator } of renames) {
+      const decision = this.find({ locator })?.decision;
+      if (decision !== undefined) leftBehind.set(locatorName(locator), decision.reason);
+    }
   }
 
   /** A device whose keys have all come back under another serial number is no old device of its own any more. */

@@ -68,7 +68,7 @@ export const DATA_REASONS = {
   'no-statement':
     'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it',
   'older-statement':
-    'it appeared, or got its name, after keyferry had first read the statement "elsewhere", so that statement does not cover it; ask its owner, and write the statement again in other words, or give the key its own in its row of the list of keys',
+    'it appeared after keyferry had first read the statement "elsewhere", or has got its name since, so that statement does not cover it; ask its owner, and write the statement again in other words, or give the key its own in its row of the list of keys',
   'no-cut-over':
     'applications can still use it, so the statement about other data counts only after the cut-over; when they have changed to the successor, run keyferry migrate --cut-over',
   'rotated-since-cut-over':
