@@ -129,6 +129,23 @@ describe('the architecture', () => {
     expect(needs.flatMap(([path, text]) => pattern.exec(text)?.map((hit) => `${path}: ${hit}`) ?? [])).toEqual([]);
   });
 
+  test('only the ledger and the gate read the facts of a key', () => {
+    const finders = 'find|findOrNamesake|keys|allKeys|namesakesOf|origins?Of|predecessorOf|privateKeyOf|oldestOf';
+    const pattern = new RegExp(
+      String.raw`\b(?:KeyEntry|ledgerEntry)\b|[lL]edger\??\s*\.(?:(?:${finders}|doubtAbout|serviceOf)\(|keyObjects\.(?!expect|advanceTo))`,
+    );
+    const others = [...files].filter(([path]) => !/^src\/(?:records\/(?:ledger|identity)|gate)\//.test(path));
+    expect(others.flatMap(([path, text]) => pattern.exec(text)?.map((hit) => `${path}: ${hit}`) ?? [])).toEqual([]);
+  });
+
+  test('an assessment asks no device, so it cannot release a key', () => {
+    const assessments = [...files].filter(([path]) => path.startsWith('src/gate/assessment/'));
+    expect(assessments.length).toBeGreaterThan(5);
+    expect(assessments.filter(([, text]) => /\bawait\b|\.judge\b|\bmet\(/.test(text)).map(([path]) => path)).toEqual(
+      [],
+    );
+  });
+
   test('no import cycles', () => {
     expect(findCycles(files).map((cycle) => cycle.join(' -> '))).toEqual([]);
   });

@@ -2,6 +2,7 @@
  * Reads the certificates in the folder of a migration, and judges those of a successor together with the ones on its
  * device. A file counts only if the device cannot store it. That holds for the certificates of a moved key too.
  */
+
 import { X509Certificate } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -39,7 +40,7 @@ import { spkiSha256 } from '../primitives/keys/public-key.ts';
 import { addTo } from '../primitives/lists-by-key.ts';
 import { statIfThere } from '../primitives/storage/read-file.ts';
 import type { Choices } from '../records/ledger/current-migration.ts';
-import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { RecordedRequest } from './assessment/recorded.ts';
 import type { DeviceIndex } from './device-index.ts';
 
 interface CertificateFile {
@@ -76,7 +77,7 @@ export interface Judgement {
 export interface Replacement {
   readonly from: BoundDevice;
   readonly old: Locator;
-  readonly entry: KeyEntry | undefined;
+  readonly entry: RecordedRequest | undefined;
   readonly to: DeviceIndex;
   readonly successor: Locator;
 }

@@ -8,21 +8,21 @@ import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
 import { quantity } from '../primitives/encoding/quantities.ts';
 import { firstNames } from '../primitives/encoding/wording.ts';
 import { shownName } from '../primitives/keys/key-record.ts';
-import type { KeyEntry } from '../records/ledger/entry.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
+import type { RecordedRequest } from './assessment/recorded.ts';
 import { CertificateFolder } from './certificate-folder.ts';
 import { DeviceIndex } from './device-index.ts';
 
 /** `keys` are replaced keys that can go, and for whose successors a run has written CSRs. */
 export async function unansweredRequests(
-  keys: readonly KeyEntry[],
+  keys: readonly RecordedRequest[],
   others: readonly BoundDevice[],
   ledger: Ledger,
 ): Promise<readonly string[]> {
   const choices = ledger.choicesOf(keys[0]?.locator.serial ?? '');
   const folders = await Promise.all(choices.map(({ certificates }) => CertificateFolder.read(certificates)));
   const indexes = others.map((bound) => new DeviceIndex(bound));
-  const lacksCertificate = async ({ successor }: KeyEntry): Promise<boolean> => {
+  const lacksCertificate = async ({ successor }: RecordedRequest): Promise<boolean> => {
     const index = indexes.find(({ bound }) => bound.description.serial === successor?.locator.serial);
     if (successor === undefined || index === undefined) return false;
     const locator = { ...successor.locator, fingerprint: null };

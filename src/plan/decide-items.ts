@@ -16,6 +16,7 @@
 import { setsAttribute } from '../device/action-spec.ts';
 import type { Finding } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import { runsAgainstDecryption, runsAgainstEncryption } from '../gate/assessment/recorded.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
@@ -23,7 +24,7 @@ import { isKeyRef, shownName } from '../primitives/keys/key-record.ts';
 import { isTooLongToTry } from '../primitives/keys/trial.ts';
 import { groupBy } from '../primitives/lists-by-key.ts';
 import { SamePaths } from '../primitives/storage/same-path.ts';
-import { rollbacksOf, switchingRuns } from '../records/ledger/way-back.ts';
+import { rollbacksOf } from '../records/ledger/way-back.ts';
 import { namedSuccessorIn, preparedCellIn } from '../records/plans/key-list.ts';
 import type { PlanItem } from '../records/plans/model.ts';
 import { type Draft, newDraft } from './draft.ts';
@@ -246,8 +247,8 @@ function addWayBack({ record, scope, reasons }: Draft, { gate, playbook }: Previ
   if (gate === undefined || !(isConverting || isUncompared)) return;
   const outputs = Object.values(scope.steps ?? {}).flatMap((step) => Object.values(step ?? {}));
   for (const { locator } of record === null ? outputs.filter(isKeyRef) : [record]) {
-    const { decryption, encryption } = gate.ledger.find({ locator }) ?? {};
-    const runs = switchingRuns(decryption, isConverting ? undefined : encryption);
+    const firstSteps = isConverting ? [] : runsAgainstEncryption(gate.ledger, { locator });
+    const runs = [...new Set([...runsAgainstDecryption(gate.ledger, { locator }), ...firstSteps])];
     if (runs.length > 0) addOnce(reasons, `the old key is retired; switch it on again first: ${rollbacksOf(runs)}`);
   }
 }
@@ -287,7 +288,7 @@ async function findEarlierCopies(drafts: readonly Draft[], context: PreviewConte
   if (gate === undefined || salt === null || over?.kind !== 'keys' || !isMoving(playbook)) return;
   const findCopy = async (draft: Draft): Promise<void> => {
     const { record } = draft;
-    const entry = record === null ? undefined : gate.ledger.find(record);
+    const entry = record === null ? undefined : gate.ledger.whereabouts.find(record);
     if (record === null || entry === undefined) return;
     if (entry.arrivals.some(({ by, kind, state }) => by.isWeak && kind !== 'successor' && state === 'holds')) {
       const substitute = await gate.findSubstituteFor(over.from, record);
@@ -316,7 +317,7 @@ async function findCopiesOfRetired(
   if (gate === undefined || migration === undefined || over?.kind !== 'keys' || !isImporting) return;
   await inParallel(drafts, keysAtOnce(devices.values()), async (draft) => {
     const { record } = draft;
-    if (record === null || gate.ledger.find(record)?.isSwitchedOff !== true) return;
+    if (record === null || gate.ledger.whereabouts.find(record)?.isSwitchedOff !== true) return;
     const { on, isService } = (await gate.findCopy(over.from, record)) ?? {};
     if (isService) conclude(draft, 'duplicate', `already on ${on?.bound.settings.name}, and retired`);
   });
@@ -496,7 +497,7 @@ function lacksProof({ record, calls }: Draft, { gate, repeatsProofs, devices }: 
   const service = provingService(calls.map(({ step }) => step));
   if (repeatsProofs !== true || gate === undefined || record === null || service === undefined) return false;
   const serial = devices.get(service)?.description.serial;
-  const arrival = gate.ledger.find(record)?.arrivals.find(({ locator }) => locator.serial === serial);
+  const arrival = gate.ledger.whereabouts.find(record)?.arrivals.find(({ locator }) => locator.serial === serial);
   return arrival?.state !== 'holds' || !arrival.isCompared;
 }
 

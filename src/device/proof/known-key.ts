@@ -19,7 +19,7 @@ type Dated = Readonly<{ by: { readonly salt: string }; at: number }>;
 type Mark = Dated & { readonly fingerprint: Fingerprint };
 type Arrival = Dated & Readonly<{ kind: string; state: string; source: Fingerprint | null; locator: Locator }>;
 
-/** The fields of `KeyEntry` in src/records/ledger/entry.ts that serve as evidence. */
+/** The fields in src/records/ledger/whereabouts.ts that serve as evidence. */
 interface History extends Readonly<Record<'mark' | 'compared', Mark | undefined>> {
   readonly arrivals: readonly Arrival[];
   readonly uses: readonly Usage[];

@@ -14,7 +14,7 @@ export async function withCopyHolders(
 ): Promise<OpenedDevices> {
   const oldSerials = old.map(({ description }) => description.serial);
   const [serials, names] = [new Set<string>(), new Set<string>()];
-  for (const { locator, arrivals, destroyed } of old.length === 0 ? [] : ledger.keys()) {
+  for (const { locator, arrivals, destroyed } of old.length === 0 ? [] : ledger.whereabouts.keys()) {
     if (destroyed !== undefined || !oldSerials.includes(locator.serial)) continue;
     for (const { state, locator: copy, by } of arrivals) {
       const holder = by.devices.find(({ serial }) => serial === copy.serial);

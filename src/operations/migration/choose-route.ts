@@ -6,6 +6,7 @@
 
 import { isKind } from '../../device/adapter.ts';
 import { dossierOf } from '../../gate/assessment/dossier.ts';
+import { objectionTo } from '../../gate/assessment/recorded.ts';
 import { foreseeKey } from '../../gate/needs/key-itself.ts';
 import { ROUTES, routesBetween } from '../../playbook/shipped.ts';
 import { replacingStageOf, STAGES } from '../../playbook/stages.ts';
@@ -142,9 +143,9 @@ function withoutSuccessor({ from, to }: OpenMigration, { refusal }: SurveyedKey,
 /** The list and the inputs can ask for another successor for a key that has one. */
 function needsAnotherSuccessor(work: OpenMigration, key: SurveyedKey, ledger: Ledger): boolean {
   const { record } = key;
-  const entry = ledger.find(record);
+  const entry = ledger.whereabouts.find(record);
   if (entry === undefined || key.refusal?.needsConsent || replacing(key) === undefined) return false;
-  const finding = entry.objection?.finding;
+  const finding = objectionTo(ledger, record)?.finding;
   const isWrong =
     finding === 'other-hash' || finding === 'other-usage' || asksForAnother(work, record, entry.successor);
   const isUnadopted = foreseeKey(dossierOf(ledger, viewOf(record))).finding === 'unadopted';
@@ -158,7 +159,7 @@ function needsAnotherSuccessor(work: OpenMigration, key: SurveyedKey, ledger: Le
 function completing({ mover }: OpenMigration, { record }: SurveyedKey, { listed, ledger }: Facts): Route | undefined {
   if (record.class !== 'private' || !record.exportable || mover === undefined) return undefined;
   if (listingOf(record.locator, listed).newName === undefined) return undefined;
-  const finding = ledger.find(record)?.objection?.finding;
+  const finding = objectionTo(ledger, record)?.finding;
   return finding === 'lost-certificate' || finding === 'lost-public-key'
     ? { kind: 'move', playbook: mover }
     : undefined;
@@ -187,7 +188,7 @@ const lacksMove =
 function awaitsKmsKey(record: KeyRecord, listing: Listing, ledger: Ledger): boolean {
   const cell = preparedCellIn(listing);
   if (cell === undefined) return false;
-  const entry = ledger.find(record);
+  const entry = ledger.whereabouts.find(record);
   return entry?.arrival === undefined || keyIdInCell(cell, entry) !== entry.arrival.locator.id;
 }
 

@@ -2,11 +2,13 @@
  * Finds the successors whose CSRs are lost, or were written with inputs that people have corrected since. They get
  * stages of their own, which find the successors and only write their files.
  */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { omitParts, omittedNames, type RequestInfo, requestIn } from '../../device/certificate-files.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { saltBytes } from '../../device/proof/material.ts';
+import { objectionTo, type RecordedRequest, requestOf, retiredAt } from '../../gate/assessment/recorded.ts';
 import { CertificateFolder } from '../../gate/certificate-folder.ts';
 import { DeviceIndex } from '../../gate/device-index.ts';
 import { recordedSuccessor } from '../../plan/target/namesakes.ts';
@@ -19,9 +21,7 @@ import { type KeyRecord, type KeyRef, shownName } from '../../primitives/keys/ke
 import { pemFromSpki } from '../../primitives/keys/public-key.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
-import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { outOfService } from '../../records/ledger/out-of-service.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
 import { withRetry } from '../../workflows/calls/retry.ts';
 import { systemClock } from '../../workflows/clock.ts';
@@ -38,8 +38,10 @@ const REQUEST_INPUTS: Inputs = { subject: '', names: '', without_csr: 'false', c
 /** A replaced key pair whose CSR may be due. */
 interface Doubt {
   readonly record: KeyRecord;
-  readonly entry: KeyEntry;
+  readonly entry: RecordedRequest;
   readonly cause: 'lost' | 'corrected' | 'asked';
+  /** True if the last check has refused the certificate that answers the CSR. */
+  readonly isRefused: boolean;
 }
 
 export interface DueRequests {
@@ -59,10 +61,13 @@ export async function dueRequests(
   const folder = new RequestFolder(work.migration.requests);
   const doubts: Doubt[] = [];
   for (const record of pairs) {
-    const entry = ledger.find(record);
-    if (entry === undefined || entry.isSwitchedOff || outOfService(entry) !== undefined) continue;
+    const entry = requestOf(ledger, record);
+    const isRetired = ledger.whereabouts.find(record)?.isSwitchedOff || retiredAt(ledger, record) !== undefined;
+    if (entry === undefined || isRetired) continue;
     const cause = causeOf(entry, given, folder);
-    if (cause !== undefined) doubts.push({ record, entry, cause });
+    const objection = objectionTo(ledger, record);
+    const isRefused = objection?.finding === 'uncertified' && objection.changed !== undefined;
+    if (cause !== undefined) doubts.push({ record, entry, cause, isRefused });
   }
   const notes = [...idleInputNotes(pairs, given, ledger)];
   if (doubts.length === 0) return { stages: [], labels: [], notes };
@@ -107,10 +112,10 @@ const named = (keys: readonly Pick<Doubt, 'record'>[]): string =>
     3,
   )})`;
 
-const writerOf = ({ requestFile, successor }: KeyEntry) => requestFile?.by ?? successor?.by;
+const writerOf = ({ requestFile, successor }: RecordedRequest) => requestFile?.by ?? successor?.by;
 
 /** Returns the inputs of the last CSR that still count although they are absent now, because they came with `-i`. */
-function carriedInputs(entry: KeyEntry, given: Inputs): Inputs {
+function carriedInputs(entry: RecordedRequest, given: Inputs): Inputs {
   const { inputs = {}, typedInputs } = writerOf(entry) ?? {};
   const isCarried = (name: string): boolean =>
     Object.hasOwn(REQUEST_INPUTS, name) &&
@@ -120,7 +125,7 @@ function carriedInputs(entry: KeyEntry, given: Inputs): Inputs {
 }
 
 /** The successor is found only with the inputs that it was generated with. late-corrections.ts names the changes. */
-function keptInputs(entry: KeyEntry, given: Inputs): Inputs {
+function keptInputs(entry: RecordedRequest, given: Inputs): Inputs {
   const used = Object.entries(entry.successor?.by.inputs ?? {});
   const isKept = (name: string): boolean =>
     !Object.hasOwn(REQUEST_INPUTS, name) && name !== 'prefix' && name !== 'folder';
@@ -128,10 +133,11 @@ function keptInputs(entry: KeyEntry, given: Inputs): Inputs {
 }
 
 /** A run records the content of a CSR only if the old key has no certificate. */
-const followsInputs = ({ request, isCertified }: KeyEntry): boolean => request !== undefined || isCertified === false;
+const followsInputs = ({ request, isCertified }: RecordedRequest): boolean =>
+  request !== undefined || isCertified === false;
 
 /** Asks no device, so that a migration whose CSRs are in order makes no further calls. */
-function causeOf(entry: KeyEntry, given: Inputs, folder: RequestFolder): Doubt['cause'] | undefined {
+function causeOf(entry: RecordedRequest, given: Inputs, folder: RequestFolder): Doubt['cause'] | undefined {
   const used = { ...REQUEST_INPUTS, ...writerOf(entry)?.inputs };
   const wanted = { ...REQUEST_INPUTS, ...carriedInputs(entry, given), ...given };
   const isFromText = followsInputs(entry);
@@ -149,7 +155,7 @@ function causeOf(entry: KeyEntry, given: Inputs, folder: RequestFolder): Doubt['
 
 /** People may expect these inputs to change the CSR of a key that has a certificate. */
 function idleInputNotes(pairs: readonly KeyRecord[], given: Inputs, ledger: Ledger): readonly string[] {
-  const entries = pairs.flatMap((record) => ledger.find(record) ?? []);
+  const entries = pairs.flatMap((record) => requestOf(ledger, record) ?? []);
   const isChanged = (name: string): boolean =>
     entries.every(
       (entry) => entry.hasRequest && !followsInputs(entry) && writerOf(entry)?.inputs?.[name] !== given[name],
@@ -178,7 +184,7 @@ async function statesOf(
       (await certificates.filesOf(bound, locator)).length > 0 ||
       (await index.certificatesWithKeyOf(locator)).length > 0;
 
-    const stateOf = async ({ record, entry, cause }: Doubt): Promise<State> => {
+    const stateOf = async ({ record, cause, isRefused }: Doubt): Promise<State> => {
       const successor = await recordedSuccessor(ledger, record, bound);
       if (successor === null) return 'fine';
       const { attributes, unusableState } = await bound.device.read(successor, { kcv: false });
@@ -186,7 +192,6 @@ async function statesOf(
       const canSign = attributes.sign === true && record.attributes.sign === true;
       if (canSign && cause === 'asked') return 'due';
       // A certificate that the last check has refused is no answer.
-      const isRefused = entry.objection?.finding === 'uncertified' && entry.objection.changed !== undefined;
       if (!isRefused && (await isCertified(successor))) return canSign ? 'answered' : 'fine';
       if (canSign && cause === 'corrected') return 'due';
       return folder.has(canSign ? 'request' : 'public-key', await bound.device.publicKey(successor)) ? 'fine' : 'due';
@@ -204,7 +209,7 @@ function leftToCheck(error: unknown): State {
   throw error;
 }
 
-function isOfOtherKey({ spki }: RequestInfo, successor: KeyEntry['successor']): boolean {
+function isOfOtherKey({ spki }: RequestInfo, successor: RecordedRequest['successor']): boolean {
   if (successor?.locator.fingerprint?.method !== 'public-key') return false;
   return fingerprintOf('public-key', saltBytes(successor.by.salt), spki).value !== successor.locator.fingerprint.value;
 }
@@ -221,7 +226,7 @@ class RequestFolder {
   }
 
   /** Returns the CSR under the name that its run has recorded. The project may have moved since. */
-  requestOf({ requestFile, successor }: KeyEntry): RequestInfo | null {
+  requestOf({ requestFile, successor }: RecordedRequest): RequestInfo | null {
     if (requestFile === undefined) return null;
     const { path } = requestFile;
     // A single playbook may have written it into a folder of its own.

@@ -205,7 +205,7 @@ const neededObjects =
 /** True for a private key that has its successor, so that no other stage takes it. */
 function hasNewPair({ record, refusal }: SurveyedKey, { playbook }: Route, ledger: Ledger): boolean {
   if (replacingStage(record, refusal !== undefined) !== 'replace-pairs' || record.versionOf !== undefined) return false;
-  return playbook === undefined && ledger.find(record)?.arrival?.kind === 'successor';
+  return playbook === undefined && ledger.whereabouts.find(record)?.arrival?.kind === 'successor';
 }
 
 function fateOf({ record }: SurveyedKey, route: Route | undefined): 'copy' | 'successor' | undefined {

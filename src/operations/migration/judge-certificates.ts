@@ -2,10 +2,12 @@
  * Prepares the stage that stores certificates. Its playbook knows only the new device, so this file compares each
  * certificate with its request beforehand, and tells the stage what the certificate inherits from the old one.
  */
+
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { onCode, refOn } from '../../device/proof/material.ts';
 import { chainEnds, inheritanceOf } from '../../device/returned-certificates.ts';
+import { requestOf } from '../../gate/assessment/recorded.ts';
 import {
   type Answered,
   bestFirst,
@@ -109,7 +111,7 @@ async function replacementsOf(from: BoundDevice, to: BoundDevice, ledger: Ledger
   for await (const batch of from.device.inventory({ classes: ['private'], kcv: false }))
     for (const record of batch) {
       if (record.versionOf !== undefined) continue;
-      const entry = ledger.find(record);
+      const entry = ledger.whereabouts.find(record);
       const newName = choices?.newNameOf(namedKey(record));
       const recorded = entry?.successor?.locator;
       const successors = recorded?.serial === to.description.serial ? [recorded] : [];
@@ -119,7 +121,7 @@ async function replacementsOf(from: BoundDevice, to: BoundDevice, ledger: Ledger
         replacements.push({
           from,
           old: record.locator,
-          entry,
+          entry: requestOf(ledger, record),
           to: index,
           successor: { ...successor, fingerprint: null },
           newName,

@@ -42,7 +42,7 @@ export function lateCorrections(
   const namesByDifference = new Map<string, LateKey[]>();
   for (const { record, route, to, by } of keys) {
     if (record.class === 'public' || record.versionOf !== undefined) continue;
-    const arrival = ledger.find(record)?.arrival;
+    const arrival = ledger.whereabouts.find(record)?.arrival;
     if (arrival === undefined || arrival.locator.serial !== serial) continue;
     // The note is shown after the runs, when a successor that was deleted or given up has made way for the right one.
     const isGone = to === undefined || replacingStageOf(by) !== undefined;
@@ -52,7 +52,7 @@ export function lateCorrections(
     const label = givenLabel(arrival, record, ledger);
     const listing = listed?.get(locatorName(record.locator));
     // A prepared key has the names and the rights that people have given it.
-    if (isPreparedKey(ledger.find(record), arrival.locator.id)) continue;
+    if (isPreparedKey(ledger.whereabouts.find(record), arrival.locator.id)) continue;
     // An adopted key has the label and the attributes that its application has given it.
     if (namedSuccessorIn(listing) !== undefined) continue;
     const known = applicationName(record, listing?.newName)?.label;
@@ -87,7 +87,9 @@ function noteAbout(work: OpenMigration, late: readonly LateKey[], placeAndDiffer
 function misnamedEscrowCopy(record: KeyRecord, { ledger, listed }: Omit<Arrivals, 'serial'>): LateKey | null {
   const listing = listed?.get(locatorName(record.locator));
   if (listing === undefined || record.class === 'public' || record.versionOf !== undefined) return null;
-  const arrival = ledger.find(record)?.arrivals.findLast(({ state, by }) => state === 'holds' && by.isEscrow);
+  const arrival = ledger.whereabouts
+    .find(record)
+    ?.arrivals.findLast(({ state, by }) => state === 'holds' && by.isEscrow);
   if (arrival === undefined) return null;
   const label = givenLabel(arrival, record, ledger);
   return label === null || !isMisnamed(label, listing, { record, arrival, ledger }) ? null : { name: label, arrival };
@@ -128,7 +130,7 @@ function givenLabel({ by, kind, locator }: Arrival, source: KeyRecord, ledger: L
   // A check also finds copies that other tools have named.
   if (by.run === null) return null;
   if (kind !== 'service-copy') return labelText(locator.label) ?? null;
-  return by.aliasLabels?.get(ledger.find(source)?.id ?? -1) ?? null;
+  return by.aliasLabels?.get(ledger.whereabouts.find(source)?.id ?? -1) ?? null;
 }
 
 /** A key that somebody has renamed since its arrival, on either device, is no mistake of the list. */

@@ -32,7 +32,7 @@ export async function listedIn(
 ): Promise<ReadonlyMap<string, Listing> | null> {
   const { list, migration } = work;
   if (list === undefined) return null;
-  const formerKeys = [...ledger.keys()].flatMap(({ locator, destroyed }) =>
+  const formerKeys = [...ledger.whereabouts.keys()].flatMap(({ locator, destroyed }) =>
     locator.serial === serial && destroyed ? locator : [],
   );
   const match = (others: readonly LoneObject[], needless: readonly Locator[] = []): ReturnType<typeof listedKeys> =>

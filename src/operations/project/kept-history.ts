@@ -28,7 +28,8 @@ export class KeptHistory {
     this.release();
     const ledger = await read();
     // Listed files make the history long. A run that could not be read may be readable the next time.
-    const isWorthKeeping = ledger.namesFiles && ledger.unreadable.length === 0 && [...ledger.keys()].length <= MAX_KEYS;
+    const isWorthKeeping =
+      ledger.namesFiles && ledger.unreadable.length === 0 && [...ledger.whereabouts.keys()].length <= MAX_KEYS;
     if (version !== null && isWorthKeeping) this.#kept = { version, ledger, migrations: ledger.migrations };
     return ledger;
   }

@@ -42,7 +42,7 @@ export async function arrivalsByRun(home: string, known: KnownRuns): Promise<Rea
   const { ledger } = known;
   const records = known.records.filter(({ plan }) => workOf(plan).isComparable);
   const byRun = new Map<string | null, Set<string>>(records.map(({ run }) => [run, new Set()]));
-  for (const { locator: source, arrivals } of ledger.keys()) {
+  for (const { locator: source, arrivals } of ledger.whereabouts.keys()) {
     // A run knows a key by the name that it had then, and by the serial number that its device had.
     const former = ledger.names.formerNames(source);
     for (const { by, state, locator } of arrivals)

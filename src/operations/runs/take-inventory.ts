@@ -5,8 +5,9 @@ import { ObjectsOfKeys } from '../../device/certificate-owners.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { replaceListing } from '../../records/identity/listings.ts';
 import { viewOf } from '../../records/ledger/entry.ts';
-import { type RecordLine, workedField } from '../../records/ledger/records.ts';
+import type { RecordLine } from '../../records/ledger/records.ts';
 import { statementIn } from '../../records/ledger/run-facts.ts';
+import { workedField } from '../../records/ledger/working-again.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import { withRetry } from '../../workflows/calls/retry.ts';
 import { systemClock } from '../../workflows/clock.ts';
@@ -31,7 +32,7 @@ export async function takeInventory(
       yield {
         key,
         isCertified: certificates.chainsOf(record.locator).length > 0,
-        ...workedField(ledger.find(record)),
+        ...workedField(ledger, record),
       };
     }
     for (const { owners: _owners, ...other } of lone) yield { other };

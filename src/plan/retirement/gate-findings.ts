@@ -133,7 +133,7 @@ export async function noteRefutation(draft: Draft, { gate, playbook }: PreviewCo
   const { record } = draft;
   const step = playbook.each.find((each) => lossOf(each, playbook) !== null);
   if (record === null || record.class === 'public' || step === undefined) return;
-  if (gate?.ledger.find(record)?.arrival === undefined) return;
+  if (gate?.ledger.whereabouts.find(record)?.arrival === undefined) return;
   const verdict = await gate.judge({ device: step.target, record, loss: 'use', isClaimed: false }).catch(unreadable);
   if (typeof verdict !== 'string' && verdict.refutes) draft.refutes = true;
 }
@@ -182,7 +182,7 @@ export async function withNamesakeJudged(
     // In a migration, an adoption is work that a run must record, and that approvers must see.
     if (isMigration) draft.missing = [...draft.missing, 'the adoption is not recorded yet'];
     // The adopted key takes the place of a successor that is lost.
-    if (gate?.ledger.find(old)?.successor?.locator.serial === key.locator.serial) draft.refutes = true;
+    if (gate?.ledger.whereabouts.find(old)?.successor?.locator.serial === key.locator.serial) draft.refutes = true;
   }
   if (key.locator.type !== old.type) draft.successorType = key.locator.type;
   const { id, label } = key.locator;

@@ -1,6 +1,8 @@
 /** Tells people what follows if signing keys are replaced. Surveys and plans say it before the successors exist. */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
+import { requestOf } from '../../gate/assessment/recorded.ts';
 import { DeviceIndex } from '../../gate/device-index.ts';
 import { isSigner, type Roles, type SignerKind, signerKind } from '../../gate/trust-rule.ts';
 import type { Playbook } from '../../playbook/model.ts';
@@ -124,7 +126,7 @@ export async function unansweredIn(
   if (!playbook.each.some(deletesSource)) return [];
   const stated = recordsOf(items.filter(({ action, trust }) => action === 'move' && trust !== undefined));
   const keys = stated
-    .flatMap((key) => ledger.find(key) ?? [])
+    .flatMap((key) => requestOf(ledger, key) ?? [])
     .filter((key) => key.hasRequest && key.isCertified !== true);
   if (keys.length === 0) return [];
   return await (await import('../../gate/unanswered-requests.ts')).unansweredRequests(

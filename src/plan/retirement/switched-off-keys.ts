@@ -4,6 +4,7 @@
  * the other site may have the key already, and lack nothing but a renewed certificate.
  */
 
+import { runsAgainstDecryption, runsAgainstEncryption } from '../../gate/assessment/recorded.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { count } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
@@ -11,9 +12,9 @@ import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
 import { isKeyRef, type KeyRecord, shownName, USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
 import { isPublicKey } from '../../primitives/keys/public-key.ts';
-import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { stepsOfPublicKeys, switchingRuns, wayToSwitchOn } from '../../records/ledger/way-back.ts';
+import { wayToSwitchOn } from '../../records/ledger/way-back.ts';
+import type { KeyWhereabouts } from '../../records/ledger/whereabouts.ts';
 import type { PlanItem, PlanStepLine } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import type { PreviewedCall } from '../forecast/predict-call.ts';
@@ -28,7 +29,7 @@ interface PlannedWork {
   readonly items: readonly PlanItem[];
 }
 
-const switchedOffUses = (key: KeyRecord, { uses }: KeyEntry): readonly Usage[] =>
+const switchedOffUses = (key: KeyRecord, { uses }: KeyWhereabouts): readonly Usage[] =>
   uses.filter((use) => key.attributes[use] === false);
 
 const writesBackup = (playbook: Playbook): boolean =>
@@ -43,7 +44,7 @@ interface WithoutCopy {
 export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): Promise<WithoutCopy | null> {
   const [{ record, there, calls, scope }, { gate, playbook }] = [draft, context];
   if (record === null || there !== null || gate === undefined) return null;
-  const entry = gate.ledger.find(record);
+  const entry = gate.ledger.whereabouts.find(record);
   if (!entry?.isSwitchedOff) return null;
 
   const isBackup = writesBackup(playbook);
@@ -55,8 +56,8 @@ export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): 
   const lost = [...off.own.filter((use) => !needless.includes(use)), ...(isBackup ? off.public : [])];
   if (lost.length === 0) return null;
 
-  const firstSteps = [...stepsOfPublicKeys(entry), publicKey?.entry.encryption, entry.encryption];
-  const runs = new Set(switchingRuns(entry.decryption, ...firstSteps));
+  const firstSteps = [publicKey?.entry ?? [], record].flat().flatMap((key) => runsAgainstEncryption(gate.ledger, key));
+  const runs = new Set([...runsAgainstDecryption(gate.ledger, record), ...firstSteps]);
   const lack = `could not ${lost.join(', ')}; ${wayToSwitchOn([...runs])}`;
   if (!isBackup) return { action: 'block', reason: `the old key is retired, so a new copy ${lack}` };
 
@@ -73,10 +74,12 @@ function retiredPublicKey(
   { args }: PreviewedCall,
   { locator }: KeyRecord,
   ledger: Ledger,
-): { readonly entry: KeyEntry; readonly uses: readonly Usage[] } | undefined {
+): { readonly entry: KeyWhereabouts; readonly uses: readonly Usage[] } | undefined {
   const publicKey = args['public-key'];
   if (!isPublicKey(publicKey)) return undefined;
-  const entry = ledger.find({ locator: { ...locator, ...publicKey.name, class: 'public', uniqueId: undefined } });
+  const entry = ledger.whereabouts.find({
+    locator: { ...locator, ...publicKey.name, class: 'public', uniqueId: undefined },
+  });
   if (!entry?.isSwitchedOff) return undefined;
   const off = (['encrypt', 'wrap'] as const).filter((use) => publicKey.traits?.[use] === 'false');
   return { entry, uses: off.filter((use) => entry.uses.includes(use)) };
@@ -123,7 +126,7 @@ export function switchedOffWarnings({ each, items }: PlannedWork, ledger: Ledger
   const labels: string[] = [];
   for (const { action, source } of items) {
     if (action !== 'move' || source.kind !== 'key') continue;
-    const entry = ledger.find(source.record);
+    const entry = ledger.whereabouts.find(source.record);
     if (!entry?.isSwitchedOff) continue;
     const off = switchedOffUses(source.record, entry);
     for (const use of off) lacking.add(use);

@@ -1,6 +1,8 @@
 /** Says in a plan, and in the text that approvers sign, which of its keys cannot be switched off. */
+
 import type { BoundDevice } from '../../device/adapter.ts';
 import { refOn } from '../../device/proof/material.ts';
+import { logPositionOf } from '../../gate/assessment/recorded.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
@@ -62,6 +64,6 @@ export async function logNotes(
 ): Promise<readonly string[]> {
   const record = await ledger.project.readUsage(device);
   if (record === null) return [];
-  const positions = keys.map((key) => ledger.find(key)?.unused?.logPosition ?? 0);
+  const positions = keys.map((key) => logPositionOf(ledger, key) ?? 0);
   return doubtsAbout(settings.name, record, Math.min(record.position, ...positions));
 }

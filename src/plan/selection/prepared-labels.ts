@@ -12,7 +12,7 @@ export function preparedLabels(
   ledger: Ledger | undefined,
 ): (record: KeyRecord) => KeyRecord {
   const labels = new Map<string, string | undefined>();
-  for (const entry of (conventionsOf(settings).hasFixedPurpose && ledger?.keys()) || [])
+  for (const entry of (conventionsOf(settings).hasFixedPurpose && ledger?.whereabouts.keys()) || [])
     for (const { locator } of entry.arrivals)
       if (locator.serial === description.serial && isPreparedKey(entry, locator.id) && !labels.has(locator.id))
         labels.set(locator.id, labelText(locator.label));

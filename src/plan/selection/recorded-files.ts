@@ -204,7 +204,7 @@ async function uncertifiedSuccessor(name: string, { gate, devices }: PreviewCont
   const source = devices.get('source');
   if (gate === undefined || source === undefined) return undefined;
   for (const locator of await gate.keysNamed('source', name)) {
-    const successor = gate.ledger.find({ locator })?.successor?.locator;
+    const successor = gate.ledger.whereabouts.find({ locator })?.successor?.locator;
     if (successor === undefined || locator.type !== 'rsa') continue;
     const record = await source.device.read(refOn(source, locator), { kcv: false });
     const { answers } = await gate.explain({ device: 'source', record, loss: 'use', isClaimed: true });

@@ -41,7 +41,7 @@ export function withApplicationNames(
     if (conventionsOf(target.settings).hasMetaObjects) return candidate;
     const known = `applications know it through PKCS#11 as ${nameInWords(record)}`;
     if (!isNaming) return { ...candidate, note: `${known}, and it does not get that name on ${target.settings.name}` };
-    const arrival = gate?.ledger
+    const arrival = gate?.ledger.whereabouts
       .find(record)
       ?.arrivals.find(({ state, locator }) => state === 'holds' && locator.serial === target.description.serial);
     const newName = applicationName(record, arrival === undefined ? source.newName : undefined);

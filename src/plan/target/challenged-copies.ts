@@ -64,7 +64,7 @@ export class ChallengedCopies {
   }
 
   async #candidates(source: KeyRef, index: DeviceIndex): Promise<Iterable<Locator>> {
-    const recorded = (this.#ledger.find({ locator: source.locator })?.arrivals ?? []).filter(
+    const recorded = (this.#ledger.whereabouts.find({ locator: source.locator })?.arrivals ?? []).filter(
       ({ kind, locator }) => kind !== 'successor' && locator.serial === index.bound.description.serial,
     );
     const all = [...(await index.likelyCopies({ locator: source.locator, versions: source.record?.versions }))];

@@ -23,7 +23,8 @@ export function withoutIdsOfCopies(
 
   const placeOf = (key: KeyRecord, id = key.id): string | undefined => {
     const place = placeOfSuccessor({ class: key.class, id }, target);
-    const isDue = place !== null && ledger.find(key)?.arrival === undefined && choices.whyLeft(namedKey(key)) === null;
+    const isDue =
+      place !== null && ledger.whereabouts.find(key)?.arrival === undefined && choices.whyLeft(namedKey(key)) === null;
     const wave = isDue ? choices.waveOf(namedKey(key)) : undefined;
     return wave === undefined ? undefined : `${place}/${wave.toLowerCase()}`;
   };

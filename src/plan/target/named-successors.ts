@@ -58,7 +58,7 @@ interface Search {
 
 function ownersOn({ description }: BoundDevice, ledger: Ledger): Search['owners'] {
   const owners = new Map<string, Locator>();
-  for (const { arrivals, locator: old } of ledger.keys())
+  for (const { arrivals, locator: old } of ledger.whereabouts.keys())
     for (const { locator, state } of arrivals)
       if (state === 'holds' && locator.serial === description.serial) owners.set(locatorName(locator), old);
   return owners;

@@ -22,7 +22,7 @@ import type { Ledger } from '../../records/ledger/ledger.ts';
 
 /** Returns the successor that a run has recorded for the key, if this device still has it. */
 export async function recordedSuccessor(ledger: Ledger, old: KeyRecord, holder: BoundDevice): Promise<KeyRef | null> {
-  const recorded = ledger
+  const recorded = ledger.whereabouts
     .find(old)
     ?.arrivals.find(({ kind, locator }) => kind === 'successor' && locator.serial === holder.description.serial);
   if (recorded === undefined || recorded.state === 'deleted') return null;
@@ -37,7 +37,7 @@ export async function recordedSuccessor(ledger: Ledger, old: KeyRecord, holder: 
  * a check value. The device is asked only after a check has refused the successor.
  */
 export async function isGeneratedAgain(ledger: Ledger, old: KeyRecord, source: BoundDevice): Promise<boolean> {
-  const successor = ledger.find(old)?.successor;
+  const successor = ledger.whereabouts.find(old)?.successor;
   if (successor?.state !== 'lost' || successor.source === null || old.versions !== undefined) return false;
   return (await oldKeyHas(source, old.locator, { fingerprint: successor.source, salt: successor.by.salt })) === false;
 }
@@ -85,7 +85,8 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
     return { kind: 'block', reason: cannotAdopt(namedSuccessor, holder) };
   if (recorded && recorded.locator.id === id && recorded.locator.label === label) return own;
   const earlier =
-    gate?.ledger.keyObjects.everNamed(old.locator).filter((entry) => isAnotherKey || entry.isOther(old)) ?? [];
+    gate?.ledger.whereabouts.keyObjects.everNamed(old.locator).filter((entry) => isAnotherKey || entry.isOther(old)) ??
+    [];
   const isOfEarlierKey = earlier.some(
     ({ successor }) => successor?.locator.id === id && successor.locator.label === label,
   );
@@ -110,7 +111,7 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
     return { kind: 'block', reason: `the key "${namedSuccessor}" cannot be adopted, because it ${finding.weakness}` };
   if (finding.weakness !== undefined)
     return { kind: 'block', reason: `${taken}; it cannot be adopted, because it ${finding.weakness}; ${rename}` };
-  const begun = gate?.ledger.find(old)?.generation;
+  const begun = gate?.ledger.whereabouts.find(old)?.generation;
   if (begun?.serial === holder.description.serial) {
     if (!question.isMigration || begun.run === question.run) return own;
     const command = `keyferry ${begun.isOver ? 'retry' : 'resume'} ${begun.run}`;
@@ -134,7 +135,7 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
 /** Describes the namesake if it is the successor of a key on another old device. */
 function otherPredecessor({ old, finding }: NamesakeQuestion, ledger: Ledger): string | undefined {
   const namesake = namesakeIn(finding);
-  const key = namesake && ledger.predecessorOf(namesake.locator)?.locator;
+  const key = namesake && ledger.whereabouts.predecessorOf(namesake.locator)?.locator;
   if (key === undefined || key.serial === old.locator.serial) return undefined;
   return `the successor of the ${inWords(key)} on ${ledger.devices.get(key.serial)?.device.name ?? key.serial}`;
 }
@@ -150,7 +151,7 @@ function renamedOwnerOf(
   const renamed = ledger.names.renames.filter(({ from }) => locatorName(from) === locatorName(old.locator));
   return renamed
     .map(({ to, at }) => ledger.names.presentName(to, at))
-    .find((locator) => isNamesake(ledger.find({ locator })?.successor?.locator));
+    .find((locator) => isNamesake(ledger.whereabouts.find({ locator })?.successor?.locator));
 }
 
 /**

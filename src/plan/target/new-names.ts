@@ -22,6 +22,7 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { KeyWhereabouts } from '../../records/ledger/whereabouts.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';
@@ -34,7 +35,7 @@ export function newNameOf(old: Locator, { label, id }: Locator): NewName | undef
   return name.label === undefined && name.id === undefined ? undefined : name;
 }
 
-const arrivalOn = ({ description }: BoundDevice, entry: ReturnType<Ledger['find']>) =>
+const arrivalOn = ({ description }: BoundDevice, entry: KeyWhereabouts | undefined) =>
   entry?.arrivals.find(({ state, locator }) => state === 'holds' && locator.serial === description.serial);
 
 /** A service gives its keys ids such as UUIDs. Other devices need bytes, so a successor gets only the hex digits. */
@@ -59,8 +60,9 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
   if (gate === undefined || target === undefined) return (_, listed) => listed;
   const isGenerating = step?.spec.establishes === 'successor';
   return (record, listed, otherHalf) => {
-    const owner = (record.class === 'public' && gate.ledger.privateKeyOf(record.locator, otherHalf)) || record;
-    const arrival = arrivalOn(target, gate.ledger.find(owner));
+    const owner =
+      (record.class === 'public' && gate.ledger.whereabouts.privateKeyOf(record.locator, otherHalf)) || record;
+    const arrival = arrivalOn(target, gate.ledger.whereabouts.find(owner));
     if (arrival === undefined) return isGenerating ? withHexId(record, listed) : listed;
     // Outside a migration, a list can ask for a further successor.
     if (isGenerating && (arrival.kind !== 'successor' || (listed !== undefined && migration === undefined)))
@@ -159,7 +161,7 @@ interface NewKey {
 
 function recordedKeys(ledger: Ledger, source: BoundDevice, target: BoundDevice): (name: string) => NewKey {
   const byForm = new Map<string, { readonly locator: Locator; readonly arrived: Locator }[]>();
-  for (const entry of ledger.keys()) {
+  for (const entry of ledger.whereabouts.keys()) {
     const { locator } = entry;
     const arrived = locator.serial === source.description.serial ? arrivalOn(target, entry)?.locator : undefined;
     if (arrived !== undefined && locator.class !== 'public')

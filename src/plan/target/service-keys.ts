@@ -3,11 +3,13 @@
  * remove its tags, rename the source key, generate another source key under the same name, or have it on a second
  * device.
  */
+
 import { fixesUsage } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { conventionsOf } from '../../device/conventions.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { KnownKey } from '../../device/proof/known-key.ts';
+import { objectionTo } from '../../gate/assessment/recorded.ts';
 import {
   isKeyRef,
   type KeyRecord,
@@ -16,9 +18,9 @@ import {
   type RecordedKey,
 } from '../../primitives/keys/key-record.ts';
 import { type Recognition, recogniseKey } from '../../primitives/keys/recognise-key.ts';
-import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Arrival } from '../../records/ledger/facts.ts';
 import { isPreparedKey, keyIdInCell } from '../../records/ledger/prepared-keys.ts';
+import type { KeyWhereabouts } from '../../records/ledger/whereabouts.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import { isKeyOfItem } from '../steps/own-keys.ts';
@@ -47,14 +49,16 @@ export async function tieToServiceKeys(drafts: readonly Draft[], context: Previe
   });
 }
 
-const arrivalsOn = ({ description }: BoundDevice, entry: KeyEntry | undefined): readonly Arrival[] =>
+const arrivalsOn = ({ description }: BoundDevice, entry: KeyWhereabouts | undefined): readonly Arrival[] =>
   entry?.arrivals.filter(({ state, locator }) => locator.serial === description.serial && state !== 'deleted') ?? [];
 
 /** A retirement only needs a candidate, because the gate then compares it. A public key goes with its private key. */
 function tiesOfClaim({ locator, record, otherHalf }: KeyRef, target: BoundDevice, { gate }: PreviewContext): Ties {
   const ledger = gate?.ledger;
   const entry =
-    locator.class === 'public' ? ledger?.privateKeyOf(locator, otherHalf) : ledger?.find(record ?? { locator });
+    locator.class === 'public'
+      ? ledger?.whereabouts.privateKeyOf(locator, otherHalf)
+      : ledger?.whereabouts.find(record ?? { locator });
   const [arrival] = arrivalsOn(target, entry);
   return arrival === undefined ? {} : { recordedKey: { id: arrival.locator.id, source: 'same' } };
 }
@@ -66,7 +70,7 @@ async function tiesOfWork(
   context: PreviewContext,
 ): Promise<Ties> {
   const isGenerating = context.playbook.each.some(({ spec }) => spec.establishes === 'successor');
-  const entry = context.gate?.ledger.findOrNamesake(record);
+  const entry = context.gate?.ledger.whereabouts.findOrNamesake(record);
   const arrival = arrivalsOn(target, entry).find(({ kind }) => (kind === 'successor') === isGenerating);
   // A run that only finds a copy records it under the id of the old key, which leads to no key of the service.
   const isUntied = arrival === undefined || arrival.locator.id === record.locator.id;
@@ -80,7 +84,7 @@ async function tiesOfWork(
   }
   if (arrival === undefined && cell === undefined && !fixesUsage(context.playbook.each)) {
     // A renewal takes the material from the copy on an escrow device.
-    const origin = context.gate?.ledger.originOf(record.locator);
+    const origin = context.gate?.ledger.whereabouts.originOf(record.locator);
     const prepared = arrivalsOn(target, origin).find(({ locator }) => isPreparedKey(origin, locator.id));
     if (prepared !== undefined) return { preparedKey: prepared.locator.id };
   }
@@ -91,7 +95,7 @@ async function tiesOfWork(
   );
 }
 
-function tiesOf(cell: string | undefined, entry: KeyEntry | undefined, recorded: RecordedKey | undefined): Ties {
+function tiesOf(cell: string | undefined, entry: KeyWhereabouts | undefined, recorded: RecordedKey | undefined): Ties {
   if (cell === undefined) {
     if (recorded === undefined) return {};
     // A prepared key stays one when its row is gone.
@@ -107,7 +111,7 @@ function tiesOf(cell: string | undefined, entry: KeyEntry | undefined, recorded:
 interface RecordedArrival {
   readonly source: BoundDevice;
   readonly record: KeyRecord;
-  readonly entry: KeyEntry;
+  readonly entry: KeyWhereabouts;
   readonly arrival: Arrival;
   readonly cell: string | undefined;
 }
@@ -125,7 +129,8 @@ async function recognitionOf(
 ): Promise<Recognition> {
   const { salt, playbook } = context;
   const isRedirected = cell !== undefined && keyIdInCell(cell, entry) !== arrival.locator.id;
-  const isDisputed = isRedirected || arrival.state === 'lost' || entry.objection?.finding === 'other-key';
+  const objection = context.gate && objectionTo(context.gate.ledger, entry);
+  const isDisputed = isRedirected || arrival.state === 'lost' || objection?.finding === 'other-key';
   const isBlind = record.kcv === null && !isComparable(record, context);
   const isRenamed = locatorName(entry.locator) !== locatorName(record.locator);
   const isDoubtful = isRenamed || (arrival.kind !== 'successor' && (isBlind || isDisputed));
@@ -146,7 +151,7 @@ function preparedIdOf({ scope, calls }: Draft): string | undefined {
 export function isPreparedKeyUnproven(draft: Draft, { gate }: PreviewContext): boolean {
   const id = preparedIdOf(draft);
   if (id === undefined || draft.record === null) return false;
-  const entry = gate?.ledger.find(draft.record);
+  const entry = gate?.ledger.whereabouts.find(draft.record);
   const arrival = entry?.arrivals.find(({ locator }) => locator.id === id);
   const isNamed = draft.preparedCell === undefined || keyIdInCell(draft.preparedCell, entry) === id;
   return !isNamed || arrival?.state !== 'holds' || !arrival.isCompared;

@@ -30,7 +30,7 @@ const GROUPS = new WeakMap<PreviewContext, Promise<readonly Group[]>>();
 
 /** The ledger also knows prepared keys, and keys that have lost their tags or never had this one. */
 function* recordedTwins({ source, target, kind }: TwinSearch, ledger: Ledger | undefined): Iterable<Twin> {
-  for (const entry of ledger?.keys() ?? []) {
+  for (const entry of ledger?.whereabouts.keys() ?? []) {
     if (entry.locator.serial === source.description.serial) continue;
     const arrival = entry.arrivals.find(({ locator }) => locator.serial === target.description.serial);
     if (!arrival?.source || arrival.state === 'deleted' || (arrival.kind === 'successor') !== (kind === 'successor'))

@@ -62,7 +62,7 @@ async function doubtAbout(
   const { playbook, devices, gate } = context;
   const bound = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
   if (bound !== undefined) {
-    const ownership = await ownershipOf({ bound, record, entry: gate?.ledger.find(record) }, material);
+    const ownership = await ownershipOf({ bound, record, entry: gate?.ledger.whereabouts.find(record) }, material);
     if (ownership === 'foreign') return { reason: FOREIGN_PUBLIC_KEY, isRefuted: true };
     if (ownership === 'unproven') return { reason: whyUnproven(record, bound.settings.name) };
   }

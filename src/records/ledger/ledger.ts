@@ -37,6 +37,7 @@ import { Folders } from './folders.ts';
 import { type ListedFile, ListedFiles } from './listed-files.ts';
 import { NO_PROJECT, type Project } from './project.ts';
 import type { CheckedObject, CheckResult, Grounds, RecordHead, StoredRecord } from './records.ts';
+import type { Whereabouts } from './whereabouts.ts';
 
 /** A device whose keys runs or checks have read. */
 export interface ReadDevice {
@@ -154,6 +155,11 @@ export class Ledger {
   noteRecord(moment: Moment): void {
     this.positions.noteRecord(moment);
     if (!outranks(this.newest, moment)) this.newest = moment;
+  }
+
+  /** The rest of the program sees the keys only through this view, or through the gate. */
+  get whereabouts(): Whereabouts {
+    return this;
   }
 
   get migrations(): readonly CurrentMigration[] {

@@ -2,10 +2,12 @@
  * Remembers the keys in AWS KMS that people have prepared, and that the column `kms-key` has named for an old key.
  * Such keys have no tags of keyferry, so only these facts tell them from keys that keyferry may change.
  */
+
 import { readKmsKeyName } from '../../primitives/keys/kms-key-name.ts';
 import { preparedNameIn } from '../plans/key-list.ts';
 import type { PlanItem } from '../plans/model.ts';
 import type { KeyEntry, PreparedKey } from './entry.ts';
+import type { KeyWhereabouts } from './whereabouts.ts';
 
 export function addPreparedKey(entry: KeyEntry, { action, source }: PlanItem): void {
   if (action !== 'move' || source.kind !== 'key' || source.preparedKey === undefined) return;
@@ -15,11 +17,11 @@ export function addPreparedKey(entry: KeyEntry, { action, source }: PlanItem): v
   entry.preparedKeys = [...others, added];
 }
 
-export const isPreparedKey = (entry: KeyEntry | undefined, id: string): boolean =>
+export const isPreparedKey = (entry: KeyWhereabouts | undefined, id: string): boolean =>
   entry?.preparedKeys?.some((each) => each.id === id) === true;
 
 /** Returns the id of the key that a cell names. For an alias, that is known only after a run has looked it up. */
-export function keyIdInCell(cell: string, entry: KeyEntry | undefined): string | undefined {
+export function keyIdInCell(cell: string, entry: KeyWhereabouts | undefined): string | undefined {
   const { name, isAlias } = readKmsKeyName(cell) ?? {};
   return isAlias ? entry?.preparedKeys?.findLast((each) => each.name === name)?.id : name;
 }

@@ -30,11 +30,11 @@ import {
   pathExists,
   writeWholeFile,
 } from '../../primitives/storage/write-file.ts';
-import { type Moment, momentOf, positionIn } from '../order/moment.ts';
+import { type Moment, positionIn } from '../order/moment.ts';
 import type { KeyCause } from '../plans/causes.ts';
 import { causeOfCheck } from '../upgrade/causes.ts';
 import { workedIn } from '../upgrade/records.ts';
-import type { Decision, KeyEntry, KeyView } from './entry.ts';
+import type { Decision, KeyView } from './entry.ts';
 import type { NamedDevice } from './facts.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 
@@ -88,9 +88,6 @@ export type ListedObject =
       readonly worked?: Moment | undefined;
     }
   | { readonly other: Omit<OtherObject, 'owners'> };
-
-export const workedField = (entry: Pick<KeyEntry, 'worked'> | undefined): { readonly worked?: Moment } =>
-  entry?.worked === undefined ? {} : { worked: momentOf(entry.worked) };
 
 /** The finding of a check for one object. */
 export interface CheckResult {

@@ -45,11 +45,13 @@ export interface WayBack {
  * the devices that were checked.
  */
 export function wayBackFor(
-  entry: KeyEntry,
+  ledger: Ledger,
   key: KeyView,
   { finding, file, lost = [] }: CheckResult,
   serials: readonly string[],
 ): WayBack {
+  const entry = ledger.find(key);
+  if (!entry?.isSwitchedOff) return {};
   const { decryption, encryption } = entry;
   if (WITHOUT_COPY.includes(finding) || (finding === 'unread-data' && key.uses.length === 0))
     return { decryption, encryption, publicSteps: stepsOfPublicKeys(entry) };
@@ -61,7 +63,7 @@ export function wayBackFor(
 }
 
 /** Returns the runs that have created the copies of this key on these devices. */
-export const copyingRuns = ({ arrivals }: KeyEntry, serials: readonly string[]): readonly string[] =>
+export const copyingRuns = ({ arrivals }: Pick<KeyEntry, 'arrivals'>, serials: readonly string[]): readonly string[] =>
   arrivals.flatMap(({ kind, state, locator, by: { run } }) =>
     kind === 'copy' && state === 'holds' && serials.includes(locator.serial) && run !== null ? run : [],
   );

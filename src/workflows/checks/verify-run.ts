@@ -39,11 +39,10 @@ import {
 import { isBlocking, withoutRestrictions } from '../../primitives/keys/restrictions.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../records/journal/entry.ts';
 import { type Journal, type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
-import { isOff } from '../../records/ledger/entry.ts';
 import type { Mark, Witness } from '../../records/ledger/facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { witnessOf } from '../../records/ledger/run-facts.ts';
-import { workingAgainNote, worksAgain } from '../../records/ledger/working-again.ts';
+import { hasPassedStep2, workingAgainNote, worksAgain } from '../../records/ledger/working-again.ts';
 import type { Position } from '../../records/order/moment.ts';
 import { readReason, storedReason } from '../../records/plans/causes.ts';
 import { factLines } from '../../records/plans/facts.ts';
@@ -366,7 +365,7 @@ async function compareMaterial(
   isReplaced: boolean,
 ): Promise<Result> {
   const { over, verify } = run.playbook;
-  const entry = run.ledger?.find(planned);
+  const entry = run.ledger?.whereabouts.find(planned);
   const from = over?.kind === 'keys' && entry?.destroyed === undefined ? run.devices.get(over.from) : undefined;
   const recorded = isReplaced ? target.locator.fingerprint : planned.locator.fingerprint;
   let verification: Verification | null = null;
@@ -376,7 +375,12 @@ async function compareMaterial(
     const comparing = compareKeys('verify', run, { source, target, mayBeWeak: verify === 'weak' });
     verification = await comparing.catch((error: unknown) => failureOf(run, error).then(() => null));
   }
-  if (from !== undefined && run.ledger !== undefined && isOff(entry?.decryption) && mayWork(planned, verification)) {
+  if (
+    from !== undefined &&
+    run.ledger !== undefined &&
+    hasPassedStep2(run.ledger, planned) &&
+    mayWork(planned, verification)
+  ) {
     const source = { ...keyRefOf(planned, from.role), salt: run.plan.salt };
     const now = await readIfThere(from, source).catch(onCode('key-ambiguous', null));
     if (now !== null && worksAgain(now, run.ledger)) run.working.push(now);
@@ -419,7 +423,7 @@ async function doubtAboutSource(
     onCode('key-ambiguous', planned),
   );
   if (record === null) return null;
-  const old = { bound: from, record, entry: run.ledger?.find(planned) };
+  const old = { bound: from, record, entry: run.ledger?.whereabouts.find(planned) };
   const copyHas = (proof: Material) => provesMaterial(boundDevice(run.devices, target.device), target.locator, proof);
   const ownership = await ownershipOf(old, material, copyHas);
   if (ownership === 'foreign')
@@ -461,7 +465,8 @@ async function whyWeak(
       : { uses, restrictions: withoutRestrictions(planned?.restrictions ?? {}, (name) => !isBlocking(name)) };
   // If the key was on the target before this run, the run that created it knows which differences were meant.
   const creator =
-    planned && ledger?.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);
+    planned &&
+    ledger?.whereabouts.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);
   const differs = [...witness.differs, ...(creator?.by.differs ?? [])];
   return weaknessOf(state, expected, differs)?.reason ?? null;
 }
@@ -474,7 +479,7 @@ function usesForSuccessor(successor: KeyRecord, old: KeyRecord): readonly Usage[
 
 /** True if a later migration has brought this key to yet another device, and has retired it here. */
 export function hasMovedOn(ledger: Ledger | undefined, locator: Locator): boolean {
-  const entry = ledger?.find({ locator });
+  const entry = ledger?.whereabouts.find({ locator });
   return entry?.arrival !== undefined && (entry.isSwitchedOff || entry.destroyed !== undefined);
 }
 

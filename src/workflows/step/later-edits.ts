@@ -5,6 +5,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { fixesUsage } from '../../device/action-spec.ts';
+import { retiredAt } from '../../gate/assessment/recorded.ts';
 import { DAY_MS } from '../../gate/waiting-time.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
@@ -12,7 +13,6 @@ import { applicationName } from '../../primitives/keys/application-name.ts';
 import { isObjectClass } from '../../primitives/keys/key-record.ts';
 import type { Choices, CurrentMigration } from '../../records/ledger/current-migration.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { outOfService } from '../../records/ledger/out-of-service.ts';
 import {
   listedHashIn,
   namedKey,
@@ -86,20 +86,19 @@ function whyRenamed({ plan, playbook }: PlannedRun, item: PlanItem, choices: Cho
 export function whyNotRetiredYet(run: PlannedRun, { source }: PlanItem, ledger: Ledger): string | null {
   const choices = ledger.migrations.find(({ name }) => name === migrationOf(run.plan))?.choices;
   if (choices === undefined || source.kind !== 'key') return null;
-  const entry = ledger.find(source.record);
-  const retirement = outOfService(entry);
-  return whyTooFewSignatures(run, choices) ?? (retirement ? whyTooEarly(run, choices, retirement.at) : null);
+  const since = retiredAt(ledger, source.record);
+  return whyTooFewSignatures(run, choices) ?? (since === undefined ? null : whyTooEarly(run, choices, since));
 }
 
 /** The playbook checks the waiting time that was planned, so the longer of the two counts. */
-function whyTooEarly({ plan, playbook, clock }: PlannedRun, choices: Choices, retiredAt: number): string | null {
+function whyTooEarly({ plan, playbook, clock }: PlannedRun, choices: Choices, since: number): string | null {
   const input = playbook.inputs.after_days;
   // `--skip-wait` removes the step that checks the waiting time.
   if (input === undefined || !playbook.each.some(({ spec }) => spec.asksRuns)) return null;
   if (!choices.hasWaitingTime && plan.typedInputs?.includes('after_days')) return null;
   const days = choices.hasWaitingTime ? choices.waitingDays : input.default;
   if (typeof days !== 'number') return 'after_days in the migration is no number of days now; correct it';
-  const end = retiredAt + days * DAY_MS;
+  const end = since + days * DAY_MS;
   return clock.now() < end ? `the waiting time is ${days} days now, and ends on ${dayOf(end)}` : null;
 }
 

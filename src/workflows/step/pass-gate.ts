@@ -201,7 +201,7 @@ function whyNoLongerChosen(run: GatedRun, { planned }: SequenceContext, loss: st
   const isSigned = loss === 'key' && plan.typedInputs?.includes('elsewhere') !== true;
   return whyWithdrawn(gate.ledger, {
     migration: migrationOf(plan) ?? '',
-    key: (isPublic && gate.ledger.privateKeyOf(record.locator, planned.source.otherHalf)) || record,
+    key: (isPublic && gate.ledger.whereabouts.privateKeyOf(record.locator, planned.source.otherHalf)) || record,
     listing: isPublic ? undefined : planned.source,
     signed: isSigned ? statementIn(plan.inputs) : undefined,
   });

@@ -34,7 +34,7 @@ async function searchOn(old: BoundDevice, { gate: { ledger }, devices }: GatedRu
   const others = [...devices.values()].filter(({ description }) => description.serial !== old.description.serial);
   await followRenamedKeys({ ledger, old, keys, hasPublicKeys: true, others, chosen: [] });
   const hinted = keys.flatMap(({ locator }) => {
-    const entry = ledger.doubtAbout(locator);
+    const entry = ledger.whereabouts.doubtAbout(locator);
     return entry === undefined ? [] : [[locatorName(entry.locator), locator] as const];
   });
   const doubts = new Map(hinted);

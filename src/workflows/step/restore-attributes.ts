@@ -4,6 +4,7 @@
  */
 
 import { materialOf, oldKeyHas, readIfThere, refOn } from '../../device/proof/material.ts';
+import { retiringRun } from '../../gate/retiring-run.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import {
@@ -22,12 +23,8 @@ import {
   type Locator,
   locatorName,
 } from '../../primitives/keys/key-record.ts';
-import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
-import type { SwitchOff, Witness } from '../../records/ledger/facts.ts';
-import type { Ledger } from '../../records/ledger/ledger.ts';
-import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { plannedMoment } from '../../records/ledger/run-moments.ts';
-import { outranks, prevailing, rankOf } from '../../records/order/moment.ts';
+import { rankOf } from '../../records/order/moment.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import { describeObject } from '../calls/leftovers.ts';
 import { withRetry } from '../calls/retry.ts';
@@ -161,40 +158,16 @@ function whyRetired(run: GatedRun, { names }: ChangedKey, history: AttributeHist
   const use = useOf(history);
   if (!isRenaming(history) && (use === undefined || history.before !== true)) return null;
   const concernsStep1 = use === undefined || ENCRYPTING.includes(use);
-  const retirementOf = (entry: KeyEntry | undefined): { readonly run: string | null } | undefined => {
-    if (isOff(entry?.decryption)) return entry.decryption.by;
-    if (entry === undefined || !concernsStep1) return outOfService(entry)?.by;
-    return outOfService(entry)?.by ?? (isOff(entry.encryption) ? entry.encryption.by : firstStepBeside(entry, run));
-  };
   const plannedAt = rankOf(plannedMoment(run.plan));
   const concerned = (isRenaming(history) ? names.slice(1) : names).map((name) =>
     gate.ledger.names.presentName(name, plannedAt),
   );
-  const retiring = concerned.map((locator) => retirementOf(gate.ledger.find({ locator }))?.run ?? id);
+  const retiring = concerned.map(
+    (locator) => retiringRun(gate.ledger, locator, { concernsStep1, planned: plannedMoment(run.plan) }) ?? id,
+  );
   const other = retiring.find((each) => each !== id);
   if (other === undefined) return null;
   return `run ${other} has retired the key; roll back that run first, or use --override if it has nothing to roll back`;
-}
-
-const FIRST_STEPS = new WeakMap<Ledger, ReadonlyMap<string, SwitchOff>>();
-
-/** Step 1 of `retire` leaves out a moved key that no longer encrypts, so only other keys have its record. */
-function firstStepBeside(entry: KeyEntry, { gate: { ledger }, plan }: GatedRun): Witness | undefined {
-  if (entry.encryption !== undefined || entry.arrival?.state !== 'holds') return undefined;
-  const steps = FIRST_STEPS.get(ledger) ?? newestFirstSteps(ledger);
-  FIRST_STEPS.set(ledger, steps);
-  const step = steps.get(entry.locator.serial);
-  return outranks(step, plannedMoment(plan)) && outranks(step, entry.arrival) ? step?.by : undefined;
-}
-
-/** Maps the serial number of a device to the newest step 1 that a migration has taken there. */
-function newestFirstSteps(ledger: Ledger): ReadonlyMap<string, SwitchOff> {
-  const steps = new Map<string, SwitchOff>();
-  for (const { encryption, locator } of ledger.keys()) {
-    const isOfMigration = isOff(encryption) && encryption.by.typedInputs !== undefined;
-    if (isOfMigration) steps.set(locator.serial, prevailing(steps.get(locator.serial), encryption));
-  }
-  return steps;
 }
 
 /** Returns false if an attribute could not be restored. The key is then listed as a leftover. */

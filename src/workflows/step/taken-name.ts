@@ -89,7 +89,7 @@ async function whyBlocked(run: GatedRun, step: Step, record: KeyRecord, scope: S
   const [holder, args] = [devices.get(step.target), previewArguments(step, scope)];
   const name = holder && arrivingName(args, holder);
   if (holder === undefined || name === undefined) return null;
-  const arrivals = gate.ledger.find(record)?.arrivals ?? [];
+  const arrivals = gate.ledger.whereabouts.find(record)?.arrivals ?? [];
   if (arrivals.some(({ state, locator }) => state === 'holds' && locator.serial === name.serial)) return null;
   // The lists of names are read once for all keys, but a preview costs calls for each.
   const question = { old: record.locator, name, hasArrived: false };

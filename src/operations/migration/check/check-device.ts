@@ -12,11 +12,19 @@ import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../../device/i
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
 import { isNShield, kmdataWarning } from '../../../device/nshield.ts';
 import { refOn, saltBytes } from '../../../device/proof/material.ts';
+import {
+  decisionAbout,
+  earlierDecision,
+  logPositionOf,
+  removedStatementOf,
+  requestOf,
+} from '../../../gate/assessment/recorded.ts';
 import { receiptsSince } from '../../../gate/at-risk.ts';
 import { isPretence, pretenceOf } from '../../../gate/find-substitute.ts';
 import type { OpenFolders } from '../../../gate/folder-pairs.ts';
 import { Gate } from '../../../gate/gate.ts';
 import { GroundsCounter } from '../../../gate/grounds.ts';
+import { renamedCopies } from '../../../gate/renamed-copies.ts';
 import { followRenamedKeys } from '../../../gate/renamed-keys.ts';
 import { type Answers, statementBehind, type Verdict, warningsIn } from '../../../gate/verdict.ts';
 import { compareLocators } from '../../../plan/selection/sources.ts';
@@ -36,14 +44,13 @@ import { FINDINGS } from '../../../records/ledger/findings.ts';
 import { keepFoundCopies } from '../../../records/ledger/found-copies.ts';
 import type { LeaveList } from '../../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../../records/ledger/ledger.ts';
-import { hasRemovedStatement } from '../../../records/ledger/out-of-service.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
-import { type CheckResult, type ListedObject, type RecordHead, workedField } from '../../../records/ledger/records.ts';
+import type { CheckResult, ListedObject, RecordHead } from '../../../records/ledger/records.ts';
+import { workedField } from '../../../records/ledger/working-again.ts';
 import { listedRecord } from '../../../records/plans/digest.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { withRetry } from '../../../workflows/calls/retry.ts';
 import { type CallClock, systemClock } from '../../../workflows/clock.ts';
-import { renamedCopies } from './renamed-copies.ts';
 
 export interface CheckOptions {
   readonly old: BoundDevice;
@@ -123,7 +130,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     const digests = certificates.takenBy(record.locator).map(({ digest }) => digest ?? '');
     const result = await check.judgeKey(record, digests);
     const chains = certificates.chainsOf(record.locator);
-    const object = { key: viewOf(record), isCertified: chains.length > 0, result, ...workedField(ledger.find(record)) };
+    const object = { key: viewOf(record), isCertified: chains.length > 0, result, ...workedField(ledger, record) };
     const isTrustAnchor = chains.some(({ role }) => role?.isAuthority || role?.isSelfSigned);
     return check.keepIfNamed(record, isTrustAnchor ? { ...object, isTrustAnchor } : object);
   };
@@ -258,7 +265,7 @@ async function usageNotes(
 ): Promise<readonly string[]> {
   if (!logsUse(old.device)) return [];
   const keys = objects.flatMap((object) => ('key' in object ? object.key : []));
-  const stated = keys.filter((key) => ledger.find(key)?.unused?.isWithdrawn === false);
+  const stated = keys.filter((key) => logPositionOf(ledger, key) !== undefined);
   return stated.length === 0
     ? []
     : await (await import('../../../plan/retirement/working-keys.ts')).logNotes(old, stated, ledger);
@@ -270,7 +277,7 @@ async function requestNotes(
 ): Promise<readonly string[]> {
   const keys = objects.flatMap((object) => {
     const isBare = 'key' in object && object.result.finding === 'replaced' && !object.isCertified;
-    const entry = isBare ? ledger.find(object.key) : undefined;
+    const entry = isBare ? requestOf(ledger, object.key) : undefined;
     return entry?.hasRequest ? entry : [];
   });
   if (keys.length === 0) return [];
@@ -366,13 +373,7 @@ class Check {
       return { finding: 'unreadable', reason: error.message.replace(/\.$/, '') };
     });
     const { old: holder, ledger } = this.#options;
-    const entry = ledger.findOrNamesake(record);
-    const earlier = entry?.decision;
-    const isSameSalt = ledger.checks.get(holder.description.serial)?.by.salt === this.#salt;
-    const [then, now] = [earlier?.fingerprint, record.locator.fingerprint];
-    const isEarlierAboutOther =
-      entry?.isOther(record) === true ||
-      Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
+    const { earlier, isEarlierAboutOther } = earlierDecision(ledger, record, this.#salt);
     const firstName = ledger.names.firstName(record.locator);
     const key = {
       holder,
@@ -380,7 +381,7 @@ class Check {
       firstName,
       recordSalt: this.#salt,
       certificates,
-      isSwitchedOff: entry?.isSwitchedOff === true,
+      isSwitchedOff: ledger.whereabouts.findOrNamesake(record)?.isSwitchedOff === true,
     };
     const contents = (salt: string) => [contentOfKey(key, salt)];
     const mayBe = ledger.names.hintedName(record.locator);
@@ -391,7 +392,7 @@ class Check {
       isEarlierAboutOther,
       contents,
     });
-    return entry && hasRemovedStatement(entry) ? { ...decided, removedStatement: entry.unused?.by.run } : decided;
+    return { ...decided, ...removedStatementOf(ledger, record) };
   }
 
   async judgeObject(
@@ -437,7 +438,7 @@ class Check {
     };
     const earlier =
       ledger.objects.get(objectName(old.description.serial, object))?.decision ??
-      (record && ledger.find(record)?.decision);
+      (record && decisionAbout(ledger, record));
     // With its salt, the digest of a data object would let people guess a short secret.
     const other = isPublicObject(object) ? object : { ...object, digest: null };
     const contents = (salt: string) =>

@@ -2,6 +2,7 @@
 
 import type { BoundDevice } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
+import { holdersOfImports } from '../../../gate/assessment/recorded.ts';
 import { readMigration, refuseTrustInput } from '../../../playbook/migration-file.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../../primitives/errors/or-error.ts';
@@ -178,7 +179,7 @@ const otherSerial = ({ head: { device } }: CheckedDevice, former: string): strin
  */
 function refuseEmptyStandIn(checked: CheckedDevice, formerSerials: readonly string[], ledger: Ledger): void {
   const hasKeys = (serial: string): boolean =>
-    [...ledger.keys()].some(
+    [...ledger.whereabouts.keys()].some(
       ({ locator, destroyed }) => locator.serial === serial && ledger.isCounted(locator) && destroyed === undefined,
     );
   const own = ledger.checks.get(checked.head.device.serial);
@@ -248,12 +249,7 @@ function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: Ses
 
 /** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
 function sparesOf({ description }: BoundDevice, ledger: Ledger, escrows: readonly BoundDevice[]): ReadonlySet<string> {
-  const serials = new Set<string>();
-  for (const key of ledger.hasServices ? ledger.keys() : []) {
-    if (key.locator.serial !== description.serial || key.service === undefined) continue;
-    for (const { kind, state, locator } of key.arrivals)
-      if (kind === 'copy' && state === 'holds') serials.add(locator.serial);
-  }
+  const serials = holdersOfImports(ledger, description.serial);
   for (const escrow of escrows) serials.delete(escrow.description.serial);
   return serials;
 }

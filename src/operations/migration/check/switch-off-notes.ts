@@ -33,8 +33,7 @@ export function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): 
     if (!('key' in object) || isCleared(object.result)) continue;
     // Until the manifest can be read, nobody knows of a file that needs the old key.
     if (lacksManifest && object.result.finding === 'unread-data' && object.result.file === undefined) continue;
-    const entry = ledger.find(object.key);
-    const way = entry?.isSwitchedOff ? wayBackFor(entry, object.key, object.result, serials) : {};
+    const way = wayBackFor(ledger, object.key, object.result, serials);
     if (runsOf([way]).length === 0) continue;
     ways.push(way);
     labels.push(checkRow(object).name ?? checkRow(object).label);
@@ -58,7 +57,7 @@ export function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledge
     const isMissingKey = finding === 'only-here' && (locator.class === 'private' || locator.type === 'aes');
     if (
       (finding === 'other-key' || finding === 'lost-successor' || isMissingKey) &&
-      !ledger.find(object.key)?.isSwitchedOff
+      !ledger.whereabouts.find(object.key)?.isSwitchedOff
     )
       labels.push(shownName(object.key));
   }
@@ -75,7 +74,7 @@ export function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Led
   const [uses, runs] = [new Set<string>(), new Set<string>()];
   for (const object of objects) {
     if (!('key' in object) || isCleared(object.result)) continue;
-    const entry = ledger.find(object.key);
+    const entry = ledger.whereabouts.find(object.key);
     if (entry === undefined || entry.isSwitchedOff) continue;
     const lost = inheritedLosses(object.key, object.result.lost ?? []);
     const moves = copyingRuns(entry, serials);
@@ -96,7 +95,7 @@ export function weakSuccessorNotes({ head, objects }: CheckedDevice, ledger: Led
   const uses = new Set<string>();
   for (const object of objects) {
     if (!('key' in object) || isCleared(object.result)) continue;
-    const entry = ledger.find(object.key);
+    const entry = ledger.whereabouts.find(object.key);
     if (entry?.arrival?.kind !== 'successor' || entry.isSwitchedOff) continue;
     const lost = inheritedLosses(object.key, object.result.lost ?? []);
     if (lost.length > 0) labels.push(shownName(object.key));

@@ -23,7 +23,7 @@ export function unmatchedTrustNotes(
   if (unmatched.size === 0) return [];
 
   // A statement stays in the file after its key is destroyed.
-  const recorded = [...ledger.keys()].filter(({ locator }) => locator.serial === old.serial);
+  const recorded = [...ledger.whereabouts.keys()].filter(({ locator }) => locator.serial === old.serial);
   const statementsAbout = trustFinder(trust, ledger.names);
   for (const key of [...old.keys, ...recorded])
     for (const { name } of statementsAbout(namedKey(key))) unmatched.delete(name);

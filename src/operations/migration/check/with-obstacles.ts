@@ -1,5 +1,6 @@
 /** The gate sees only that an object has no copy. This file adds to such a result whether `migrate` can bring it. */
 
+import { objectionTo } from '../../../gate/assessment/recorded.ts';
 import { isCleared } from '../../../records/ledger/findings.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
@@ -40,7 +41,9 @@ async function read(caller: Caller, { objects }: CheckedDevice, options: Options
 }
 
 function recorded(object: CheckedObject, { head }: CheckedDevice, ledger: Ledger): Obstacle | undefined {
-  const entry =
-    'key' in object ? ledger.find(object.key) : ledger.objects.get(objectName(head.device.serial, object.other));
-  return entry?.objection?.finding === 'only-here' ? entry.objection : undefined;
+  const objection =
+    'key' in object
+      ? objectionTo(ledger, object.key)
+      : ledger.objects.get(objectName(head.device.serial, object.other))?.objection;
+  return objection?.finding === 'only-here' ? objection : undefined;
 }

@@ -165,7 +165,7 @@ function refusalOf(
   routes: ReadonlyMap<BoundDevice, Pick<Destination, 'planned'>>,
   ledger: Ledger,
 ): readonly (readonly [KeyRecord, Refusal])[] {
-  const arrival = key.exportable ? ledger.find(key)?.arrival : undefined;
+  const arrival = key.exportable ? ledger.whereabouts.find(key)?.arrival : undefined;
   if (!key.exportable || (arrival !== undefined && arrival.kind !== 'successor')) return [];
   const refusals = [...routes].map(([{ description }, { planned }]) => {
     const { route, reason = '', refused } = planned.of(key) ?? {};
@@ -186,7 +186,7 @@ const awaitsSuccessor = ({ record, route, refusal }: SurveyedKey, ledger: Ledger
   route !== 'nothing' &&
   record.versionOf === undefined &&
   replacingStage(record, refusal?.successor !== undefined) === 'replace-pairs' &&
-  ledger.find(record)?.arrival === undefined;
+  ledger.whereabouts.find(record)?.arrival === undefined;
 
 /**
  * Makes one plan after the other for the packaged playbooks that move keys from `source` to `target`, until every key
@@ -251,7 +251,7 @@ async function routesTo(
 }
 
 function hasArrivals(ledger: Ledger | undefined): boolean {
-  for (const { arrivals } of ledger?.keys() ?? []) if (arrivals.length > 0) return true;
+  for (const { arrivals } of ledger?.whereabouts.keys() ?? []) if (arrivals.length > 0) return true;
   return false;
 }
 

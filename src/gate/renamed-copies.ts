@@ -1,18 +1,18 @@
 /** The record of a check forgets a key at its destruction, and the mapping still needs the name of its copy then. */
-import type { BoundDevice } from '../../../device/adapter.ts';
-import { conventionsOf } from '../../../device/conventions.ts';
-import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
-import { hasMaterial, materialOf } from '../../../device/proof/material.ts';
-import { DeviceIndex } from '../../../gate/device-index.ts';
-import { isChosenId } from '../../../gate/given-names.ts';
-import { allLabelsOn } from '../../../gate/label-lists.ts';
-import { newNameOf, nullForKey, withoutReusedNames } from '../../../gate/renamed-arrivals.ts';
-import { hasChangingNames } from '../../../gate/renamed-keys.ts';
-import { type Locator, locatorName } from '../../../primitives/keys/key-record.ts';
-import type { KeyEntry } from '../../../records/ledger/entry.ts';
-import type { Arrival } from '../../../records/ledger/facts.ts';
-import type { FoundRename, Ledger } from '../../../records/ledger/ledger.ts';
-import type { CheckResult, ListedObject } from '../../../records/ledger/records.ts';
+import type { BoundDevice } from '../device/adapter.ts';
+import { conventionsOf } from '../device/conventions.ts';
+import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import { hasMaterial, materialOf } from '../device/proof/material.ts';
+import { type Locator, locatorName } from '../primitives/keys/key-record.ts';
+import type { KeyEntry } from '../records/ledger/entry.ts';
+import type { Arrival } from '../records/ledger/facts.ts';
+import type { FoundRename, Ledger } from '../records/ledger/ledger.ts';
+import type { CheckResult, ListedObject } from '../records/ledger/records.ts';
+import { DeviceIndex } from './device-index.ts';
+import { isChosenId } from './given-names.ts';
+import { allLabelsOn } from './label-lists.ts';
+import { newNameOf, nullForKey, withoutReusedNames } from './renamed-arrivals.ts';
+import { hasChangingNames } from './renamed-keys.ts';
 
 type Checked = ListedObject & { readonly result: CheckResult };
 

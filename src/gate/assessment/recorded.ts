@@ -1,0 +1,88 @@
+/** Single answers from the records, for plans and checks. They cost less than the assessment of a key. */
+
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import type { Decision, KeyEntry, Objection } from '../../records/ledger/entry.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import { hasRemovedStatement, outOfService } from '../../records/ledger/out-of-service.ts';
+import type { CheckResult } from '../../records/ledger/records.ts';
+import { stepsOfPublicKeys, switchingRuns } from '../../records/ledger/way-back.ts';
+
+type Key = Parameters<Ledger['find']>[0];
+
+export const objectionTo = (ledger: Ledger, key: Key): Objection | undefined => ledger.find(key)?.objection;
+
+export const decisionAbout = (ledger: Ledger, key: Key): Decision | undefined => ledger.find(key)?.decision;
+
+/** Returns the decision of the last check about the name of this key. `salt` is that of its fingerprint. */
+export function earlierDecision(
+  ledger: Ledger,
+  record: KeyRecord,
+  salt: string,
+): { readonly earlier: Decision | undefined; readonly isEarlierAboutOther: boolean } {
+  const entry = ledger.findOrNamesake(record);
+  const isSameSalt = ledger.checks.get(record.locator.serial)?.by.salt === salt;
+  const [then, now] = [entry?.decision?.fingerprint, record.locator.fingerprint];
+  const hasOtherMaterial = Boolean(isSameSalt && then && now && then.method === now.method && then.value !== now.value);
+  return { earlier: entry?.decision, isEarlierAboutOther: entry?.isOther(record) === true || hasOtherMaterial };
+}
+
+/** Returns when step 2 has taken the key out of service, in milliseconds since the epoch. */
+export const retiredAt = (ledger: Ledger, key: Key): number | undefined => outOfService(ledger.find(key))?.at;
+
+/** Returns the place in the audit log of a statement that the key is unused. Undefined without such a statement. */
+export function logPositionOf(ledger: Ledger, key: Key): number | undefined {
+  const unused = ledger.find(key)?.unused;
+  return unused?.isWithdrawn === false ? (unused.logPosition ?? 0) : undefined;
+}
+
+/** Returns the field with which a check notes that people have removed the statement of step 2. */
+export function removedStatementOf(ledger: Ledger, key: KeyRecord): Pick<CheckResult, 'removedStatement'> {
+  const entry = ledger.findOrNamesake(key);
+  return entry && hasRemovedStatement(entry) ? { removedStatement: entry.unused?.by.run } : {};
+}
+
+/** Returns the runs whose rollback lets the key decrypt again. */
+export const runsAgainstDecryption = (ledger: Ledger, key: Key): readonly string[] =>
+  switchingRuns(ledger.find(key)?.decryption);
+
+/** Returns the runs whose rollback lets the key and its public keys encrypt again. */
+export function runsAgainstEncryption(ledger: Ledger, key: Key): readonly string[] {
+  const entry = ledger.find(key);
+  return entry === undefined ? [] : switchingRuns(...stepsOfPublicKeys(entry), entry.encryption);
+}
+
+/** What the runs have recorded about the CSR of a successor, and about the answer to it. */
+export type RecordedRequest = Readonly<
+  Pick<
+    KeyEntry,
+    | 'locator'
+    | 'certificateLabel'
+    | 'everUses'
+    | 'hasRequest'
+    | 'request'
+    | 'requestFile'
+    | 'successor'
+    | 'isCertified'
+    | 'certificate'
+  >
+>;
+
+export const requestOf = (ledger: Ledger, key: Key): RecordedRequest | undefined => ledger.find(key);
+
+/** The ledger keeps the newest outcome of a key, so a later success has taken the place of a failure. */
+export function hasFailedKeys(ledger: Ledger, run: string): boolean {
+  for (const { outcomes } of ledger.keys())
+    if (outcomes.some(({ by, state }) => by.run === run && state === 'failed')) return true;
+  return false;
+}
+
+/** Returns the serial numbers of the devices that have copies of the keys which a key service has imported. */
+export function holdersOfImports(ledger: Ledger, serial: string): Set<string> {
+  const serials = new Set<string>();
+  for (const key of ledger.hasServices ? ledger.keys() : []) {
+    if (key.locator.serial !== serial || key.service === undefined) continue;
+    for (const { kind, state, locator } of key.arrivals)
+      if (kind === 'copy' && state === 'holds') serials.add(locator.serial);
+  }
+  return serials;
+}
