@@ -1,5 +1,6 @@
 /** Builds the result of `migrate` and `retire`: the state, the exit code, the open work and the next command. */
 
+import { hasFailedKeys } from '../../gate/assessment/recorded.ts';
 import { isConverting } from '../../playbook/stages.ts';
 import { Interruption } from '../../primitives/errors/interruption.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -123,10 +124,7 @@ function isMadeGood(result: RunResult, ledger: Ledger): boolean {
   if (isConverting(stageOf(plan)) || stageOf(plan) === 'cut-over')
     return ![...ledger.files.states].some((file) => file.run === run && file.state === 'failed');
   if (!['move', 'replace'].includes(workOf(plan).kind)) return false;
-  // The ledger keeps the newest outcome of a key, so a later success has taken the place of the failure.
-  for (const { outcomes } of ledger.keys())
-    if (outcomes.some((outcome) => outcome.by.run === run && outcome.state === 'failed')) return false;
-  return true;
+  return !hasFailedKeys(ledger, run);
 }
 
 const isSigning = (run: RunResult): boolean => run.error?.code === 'approval-waiting';

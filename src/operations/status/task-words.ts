@@ -173,7 +173,7 @@ function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
 function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
   const way = choices.isWithoutSwitchOff
     ? `Before retire destroys ${them(task)}, a person must say in the input "unused" that no application uses ${them(task)}.`
-    : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}.`;
+    : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}. Step 2 then needs the statement "unused".`;
   return `keyferry cannot switch off ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
 }
 
