@@ -33,7 +33,9 @@ test('a key that no route takes gets its reason, no escrow copy, and no task but
   expect((await fixture.migrate(3, '--allow-plaintext')).runs).toEqual([]);
   expect((await fixture.keyferry('check')).stdout).toContain('only AES-256');
   const { openWork } = await fixture.json<OpenWorkDocument>(0, 'overview');
-  expect(openWork).toMatchObject([{ what: 'successor', objects: ['legacy-0001'] }]);
+  expect(openWork).toMatchObject([
+    { what: 'successor', objects: ['legacy-0001'], text: expect.stringContaining('only AES-256') },
+  ]);
 });
 
 test('migrate ends well if a later run has moved the key that failed', async () => {

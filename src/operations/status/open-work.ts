@@ -151,8 +151,9 @@ class Tally {
   taskOf(kind: TaskKind): Task {
     this.#keepFirst();
     const hasReason =
-      ['decision', 'rollover', 'other-hash', 'other-usage', 'not-prepared-key', 'old-versions'].includes(kind) &&
-      this.#example.reason !== '';
+      ['decision', 'successor', 'rollover', 'other-hash', 'other-usage', 'not-prepared-key', 'old-versions'].includes(
+        kind,
+      ) && this.#example.reason !== '';
     const remark = `The check says about ${this.#count === 1 ? 'it' : this.#example.label}: ${this.#example.reason}.`;
     const remarks = hasReason ? [remark] : [];
     if (kind === 'certificates' && this.#hasTrustAnchor) remarks.push(SELF_SIGNED);
