@@ -22,6 +22,9 @@ export type Obstacle = Pick<CheckResult, 'blocked' | 'cause'>;
 /** Returns undefined for an object whose route nobody has chosen now. */
 export type ObstacleOf = (object: ListedObject) => Obstacle | undefined;
 
+const nameOf = (object: ListedObject): string =>
+  'key' in object ? locatorName(object.key.locator) : listedName(nameOfObject(object));
+
 export class Obstacles {
   readonly #work: OpenMigration;
   readonly #listed: ReadonlyMap<string, unknown> | null;
@@ -68,6 +71,12 @@ export class Obstacles {
     return inputTasks([...this.#questions.values()].flat());
   }
 
+  /** Nobody must answer for a key that the check no longer needs. */
+  questionsAbout(open: readonly ListedObject[]): readonly Task[] {
+    const names = new Set(this.#questions.size === 0 ? [] : open.map(nameOf));
+    return inputTasks([...this.#questions].flatMap(([name, questions]) => (names.has(name) ? questions : [])));
+  }
+
   /** The list or an input can block an object for which the survey has found a route. */
   notePlan({ name: stage, pinned }: Stage, { items }: Plan): void {
     for (const item of bringsObjects(stage) ? items : []) {
@@ -99,7 +108,7 @@ export class Obstacles {
     if ('key' in object) return this.ofKey(object.key.locator);
     const { from, to } = this.#work;
     if (!canCopyObjects(from, to)) return { blocked: 'only two PKCS#11 devices can exchange such an object' };
-    const name = listedName(nameOfObject(object));
+    const name = nameOf(object);
     if (this.#copied.has(name) || !this.#hasAllPlans) return this.#obstacles.get(name) ?? {};
     return { blocked: 'no stage copies such an object' };
   };

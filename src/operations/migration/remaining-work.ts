@@ -51,7 +51,7 @@ export class RemainingWork {
       else this.#own.push({ object, obstacle: waitsForPlaintext(object) ? 'plaintext' : undefined });
     }
     this.#work = work;
-    this.#planned = [...attempt.obstacles.questions, ...stageTasks.sharedIvs, ...options];
+    this.#planned = [...attempt.obstacles.questionsAbout(objects), ...stageTasks.sharedIvs, ...options];
     this.#lacksOption =
       options.length > 0 || planned.statuses.some((each) => awaitsRecipient(each) || each.hasSharedIv);
     this.#remarks = {
