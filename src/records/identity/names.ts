@@ -43,7 +43,7 @@ export interface Sighting extends Pick<KeyRecord, 'locator' | 'kcv'> {
 }
 
 /** `displacedAt` is set if another key has taken the name since, so that nobody knows the present one. */
-export interface Whereabouts {
+export interface Trace {
   readonly locator: Locator;
   readonly displacedAt?: number;
 }
@@ -103,10 +103,10 @@ export class Names implements NamesOfKeys {
 
   /** Returns the name of today for the key that had this name at this rank. The fingerprint stays. */
   presentName(locator: Locator, rank: number): Locator {
-    return this.whereabouts({ locator, kcv: null, rank }).locator;
+    return this.trace({ locator, kcv: null, rank }).locator;
   }
 
-  whereabouts({ locator, kcv, rank }: Sighting): Whereabouts {
+  trace({ locator, kcv, rank }: Sighting): Trace {
     if (this.renames.length === 0) return { locator };
     const name = locatorName(locator);
     const takenAt = this.#byNewName.get(name)?.find(({ at, joins }) => at > rank && !joins)?.at;
@@ -117,12 +117,12 @@ export class Names implements NamesOfKeys {
       ?.find((each) => each.at > rank && !isOtherKcv(each.kcv, kcv) && isOwn(each));
     if (next === undefined) return takenAt === undefined ? { locator } : { locator, displacedAt: takenAt };
     const { serial, id, label } = next.to;
-    return this.whereabouts({ locator: { ...locator, serial, id, label }, kcv, rank: next.at });
+    return this.trace({ locator: { ...locator, serial, id, label }, kcv, rank: next.at });
   }
 
   /** True if the record is about this very object, and not about another one that has had its name. */
   isSameObject(recorded: Sighting, key: Pick<KeyRecord, 'locator' | 'kcv'>): boolean {
-    const { locator, displacedAt } = this.whereabouts(recorded);
+    const { locator, displacedAt } = this.trace(recorded);
     if (displacedAt !== undefined || isOtherKcv(recorded.kcv, key.kcv)) return false;
     const isReplaced = (name: Locator): boolean => (this.#replacedAt.get(locatorName(name)) ?? 0) > recorded.rank;
     return (

@@ -65,7 +65,7 @@ export class KeyObjects {
   /** Like `find`, for a key in a record. */
   findAt(key: KnownKey, moment: Moment): KeyEntry | undefined {
     const { kcv = null } = key;
-    const { locator, displacedAt } = this.#names.whereabouts({ locator: key.locator, kcv, rank: rankOf(moment) });
+    const { locator, displacedAt } = this.#names.trace({ locator: key.locator, kcv, rank: rankOf(moment) });
     if (displacedAt === undefined) return this.find(locator === key.locator ? key : { ...key, locator });
     return this.everNamed(locator).find((entry) => entry.displacedAt === displacedAt && !entry.isOther({ kcv }));
   }
@@ -76,7 +76,7 @@ export class KeyObjects {
    */
   sighted(view: KnownKey, moment: Moment, taken: readonly KeyEntry[] = []): KeyEntry | undefined {
     const { kcv = null, versions } = view;
-    const { locator, displacedAt } = this.#names.whereabouts({ locator: view.locator, kcv, rank: rankOf(moment) });
+    const { locator, displacedAt } = this.#names.trace({ locator: view.locator, kcv, rank: rankOf(moment) });
     if (displacedAt !== undefined) return this.findAt(view, moment);
     const free = this.withName(locator).filter((entry) => !taken.includes(entry));
     const entry = free.find((each) => !each.isOther({ kcv, versions }));
