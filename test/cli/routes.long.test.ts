@@ -3,8 +3,12 @@
  * object the same route, and the answers that the screen offers must give a successor to each key that it names.
  */
 import { expect, test } from 'vitest';
+import { boolAttribute, textAttribute } from '../../src/adapters/pkcs11/module/attribute-codec.ts';
+import { CKA, CKM } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { MigrationDocument, OpenTask } from '../../src/operations/report/documents.ts';
+import { parametersOf } from '../../src/primitives/keys/curve.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { onToken } from '../support/pkcs11/application-keys.ts';
 import { everyNth } from '../support/runner/sizes.ts';
 
 const SOURCES = ['pkcs11', 'luna-classic', 'cloudhsm', 'yubihsm', 'vault'] as const;
@@ -135,6 +139,20 @@ test('the offered successor lets the old device go, and needs no escrow copy', a
   // The consent was about generating the successor, so the migration stays finished without it.
   fixture.describe(`inputs: { ${STATEMENTS}, allow_lost: "sign,verify,wrap,unwrap" }`);
   expect(await fixture.migrate(0)).toMatchObject({ stages: [], next: 'keyferry retire --step 1' });
+});
+
+test('a signing key of a kind that gets no successor needs a decision, and no subject for a CSR', async () => {
+  const fixture = new MigrationFixture();
+  await onToken(fixture, 'source', async ({ module, session }) => {
+    const name = [boolAttribute(CKA.TOKEN, true), textAttribute(CKA.LABEL, 'seal'), textAttribute(CKA.ID, 'seal')];
+    const curve = { type: CKA.EC_PARAMS, value: parametersOf('brainpoolP256r1') };
+    const uses = [boolAttribute(CKA.SIGN, true), boolAttribute(CKA.EXTRACTABLE, false)];
+    await module.C_GenerateKeyPair(session, { type: CKM.EC_KEY_PAIR_GEN }, [...name, curve], [...name, ...uses]);
+  });
+  expect(await agreedRoutes(fixture)).toEqual({ seal: 'people' });
+  expect((await fixture.migrate(4)).openWork).toMatchObject([
+    { what: 'decision', text: expect.stringContaining('generates no successor for a key of this kind') },
+  ]);
 });
 
 test('a block ends when the check needs none of the blocked keys', async () => {

@@ -10,7 +10,7 @@ import { objectionTo } from '../../gate/assessment/recorded.ts';
 import { foreseeKey } from '../../gate/needs/key-itself.ts';
 import { ROUTES, routesBetween } from '../../playbook/shipped.ts';
 import { replacingStageOf, STAGES } from '../../playbook/stages.ts';
-import { type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
+import { CURVES, type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { viewOf } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -60,7 +60,9 @@ export async function chooseRoutes(work: OpenMigration, keys: readonly SurveyedK
     (key) => routes.get(key)?.playbook ?? '',
   );
   for (const [playbook, group] of doubtful) {
-    const { items } = await planStage(work, await stageFor(work, playbook, group, facts.listed));
+    const stage = await stageFor(work, playbook, group, facts.listed);
+    // The question about the subject of a CSR would hide that there can be no successor.
+    const { items } = await planStage(work, { ...stage, input: { ...stage.input, without_csr: 'true' } });
     const planned = new Map(items.map((item) => [nameOf(item), routeOfItem(item, playbook)]));
     for (const key of group) {
       const route = planned.get(locatorName(key.record.locator));
@@ -88,6 +90,10 @@ function chooseRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, fact
   if (planned?.kind === 'move') return planned;
   if (route === 'nothing') return planned ?? completing(work, key, facts) ?? NOTHING;
   if (hasSuccessor(key)) return NOTHING;
+  if (!record.exportable && record.class === 'private' && route !== 'clone' && !hasKnownFamily(record)) {
+    const whyItStays = isReplaced(key) ? record.reason : reason;
+    return { kind: 'none', reason: `${whyItStays}; keyferry generates no successor for a key of this kind` };
+  }
   if (!record.exportable) return (hasUseForSuccessor(key) && replacing(key, work)) || { kind: 'none', reason };
 
   const successor = refusal?.successor && hasUseForSuccessor(key) ? replacing(key, work) : undefined;
@@ -109,6 +115,10 @@ function hasUseForSuccessor(key: SurveyedKey): boolean {
   const use = key.record.class === 'secret' ? sign : derive;
   return isReplaced(key) || (key.route === 'decide' && use === true);
 }
+
+/** False for a private key such as an ML-DSA key, for which no input could bring a new pair. */
+const hasKnownFamily = ({ type, curve }: KeyRecord): boolean =>
+  type === 'rsa' || curve === 'Ed25519' || CURVES.some((name) => name === curve);
 
 /** With `work`, the result is undefined too if the new device generates no keys. */
 function replacing({ record, refusal }: SurveyedKey, work?: OpenMigration): Route | undefined {
