@@ -25,6 +25,7 @@ export function listKey(world: World, old: OldKey, cells: Partial<Row> = {}): vo
     wave: 'rest',
     newLabel: '',
     newId: '',
+    kmsKey: '',
     statement: null,
     ...world.rowOf(old),
     label,
@@ -62,9 +63,10 @@ export function writePapers({ fixture, facts, hasKms }: World): void {
     row.wave,
     row.newLabel,
     row.newId,
+    row.kmsKey,
     row.statement?.text ?? '',
   ]);
-  if (rows !== null) writeList(fixture, 'keys.csv', 'label,id,wave,new-label,new-id,elsewhere', lines);
+  if (rows !== null) writeList(fixture, 'keys.csv', 'label,id,wave,new-label,new-id,kms-key,elsewhere', lines);
   const left = decisions.map(({ label, id, statement }) => [label, id, 'Anna', statement.text]);
   if (left.length > 0) writeList(fixture, 'leave.csv', 'label,id,by,reason', left);
   const migration = {
@@ -83,6 +85,7 @@ export function writePapers({ fixture, facts, hasKms }: World): void {
       wrapping_bits: 2048,
       ...(elsewhere && { elsewhere: elsewhere.text }),
       ...(hasKms && { unused: `${UNUSED} in ticket ${ticket}` }),
+      ...([...(rows?.values() ?? [])].some(({ kmsKey }) => kmsKey !== '') && { compare_material: true }),
       ...(allowedLosses.size > 0 && { allow_lost: [...allowedLosses].join() }),
     },
   };

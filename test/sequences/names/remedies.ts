@@ -54,6 +54,7 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
 const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/if (?:its|all) applications search by id, add name/, consent],
   [/(alias\/\S+) on target names another key .*?point it to the key (\S+) again/, pointBack],
+  [/name (\S+) in the column kms-key/, nameKmsKey],
   [/(?:key|tag) (\S+) .*keyferry:given-up/, giveUp],
   [/it may be the .* under a new name, but it cannot prove that/, clearDoubt],
   [/the (label|id) that its applications were given finds another key/, settleGivenName],
@@ -205,9 +206,12 @@ function stateAgain({ world }: Scene): string {
   return 'make the statements again';
 }
 
-function stateElsewhere({ world }: Scene): string | null {
+function stateElsewhere({ world, screen }: Scene): string | null {
   const { facts, fixture } = world;
-  const unstated = world.oldKeys.filter((old) => !hasStatement(world, old));
+  // A database remembers what a statement has covered, also if the state directory has forgotten it.
+  const isRefused = (old: OldKey): boolean =>
+    new RegExp(`^ *${old.name.label} +${old.name.id} .*that statement does not cover it`, 'm').test(screen);
+  const unstated = world.oldKeys.filter((old) => !hasStatement(world, old) || isRefused(old));
   if (unstated.length === 0) return null;
   if (facts.elsewhere === null) for (const old of unstated) stateInRow(world, old);
   else facts.elsewhere = newStatement(`${STATEMENT} in note ${fixture.nextNumber()}`);
@@ -229,6 +233,12 @@ function consent({ world, habit }: Complaint): string | null {
 function pointBack({ world }: Complaint, [, alias = '', id = '']: RegExpExecArray): string {
   pointAlias(world.fixture.path('target'), alias, id);
   return `point ${alias} to ${id}`;
+}
+
+function nameKmsKey({ world, old }: Complaint, [, id = '']: RegExpExecArray): string | null {
+  if (!world.onTarget(old).some((key) => key.id === id) || world.rowOf(old)?.kmsKey === id) return null;
+  listKey(world, old, { kmsKey: id });
+  return `name ${id} as the KMS key of ${old.name.label}`;
 }
 
 function giveUp({ world, line }: Complaint): string | null {

@@ -38,6 +38,8 @@ export interface Row {
   wave: string;
   newLabel: string;
   newId: string;
+  /** The id of a KMS key that already has the material, or empty. */
+  kmsKey: string;
   /** The cell in the column `elsewhere`. */
   statement: Statement | null;
 }
