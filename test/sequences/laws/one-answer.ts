@@ -40,7 +40,15 @@ const textOf = (page: string): string =>
 const COUNTED = ['certificates', 'data', 'trust', 'escrow-device'];
 
 /** A key with a copy may go, although the work on its files or the statements for its retirement are still to do. */
-const ALSO_FOR_COPIES = ['move', 'plaintext', 'file-cut-over', 'last-statement', 'working-keys', 'unused'];
+const ALSO_FOR_COPIES = [
+  'move',
+  'plaintext',
+  'file-cut-over',
+  'old-versions',
+  'last-statement',
+  'working-keys',
+  'unused',
+];
 
 const UNCOMPARED = /is on \S+ already, and the two cannot be compared/;
 
