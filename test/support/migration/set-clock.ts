@@ -1,3 +1,4 @@
+/** Shifts the clock of the test process, and lets it run on. */
 import { onTestFinished, vi } from 'vitest';
 
 /** Until the end of the test, the clock of this process is ahead by this many days. */
