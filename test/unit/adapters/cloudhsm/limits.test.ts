@@ -66,6 +66,7 @@ async function arrival(device: KeyDevice, more: Partial<KeyRecord>): Promise<rea
 }
 
 const only = (level: Finding['level'], words: string) => [{ level, reason: expect.stringContaining(words) }];
+const refusedKind = (words: string) => only('block', words).map((finding) => ({ ...finding, isRefusedKind: true }));
 
 describe('uses that a type of key lacks', () => {
   test('are refused by the simulator, also if they are false, and other uses are off by default', async () => {
@@ -387,7 +388,7 @@ describe('where the user guide is silent', () => {
           args[3].length > least && args[3].length < most ? refuse(CKR.KEY_SIZE_RANGE) : real.C_UnwrapKey(...args),
       }),
     });
-    expect(await arrival(device, key)).toEqual(only('block', words));
+    expect(await arrival(device, key)).toEqual(refusedKind(words));
   });
 
   test.each(['approvals-required', 'minimum-token-count'])('a quorum token may have the field %s', async (field) => {
@@ -435,5 +436,5 @@ test('runbooks do not ask the cluster for the check value of an HMAC key', () =>
 
 test('an Ed25519 key is refused with its reason', async () => {
   const key = { class: 'private', type: 'other', algorithm: 'ed25519', curve: 'Ed25519' } as const;
-  expect(await arrival((await openCluster()).device, key)).toEqual(only('block', 'only in a form of its vendor'));
+  expect(await arrival((await openCluster()).device, key)).toEqual(refusedKind('only in a form of its vendor'));
 });

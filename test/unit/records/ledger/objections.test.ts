@@ -11,7 +11,7 @@ import type { KeyView } from '../../../../src/records/ledger/entry.ts';
 import { ExaminedFiles } from '../../../../src/records/ledger/examined-files.ts';
 import type { NamedDevice } from '../../../../src/records/ledger/facts.ts';
 import type { Finding } from '../../../../src/records/ledger/findings.ts';
-import type { Ledger } from '../../../../src/records/ledger/ledger.ts';
+import { Ledger } from '../../../../src/records/ledger/ledger.ts';
 import { OtherComputers } from '../../../../src/records/ledger/other-computers.ts';
 import { type RecordHead, writeRecord } from '../../../../src/records/ledger/records.ts';
 import { sharedFolder } from '../../../../src/records/ledger/shared-folder.ts';
@@ -53,7 +53,7 @@ async function checkAfter(finding: Finding, other: NamedDevice, sharesAnswers: b
   if (sharesAnswers) new SeenAnswers(first).add(DENIAL);
   const home = await afterExchange(first);
   const others = await OtherComputers.open(home, () => exchangeRecords(home));
-  others.beginCheck({} as Ledger, OLD.serial, undefined);
+  others.beginCheck(new Ledger(), OLD.serial, undefined);
   return others;
 }
 
@@ -85,7 +85,7 @@ describe('an objection about a copy', () => {
     ['only-here', HSM, []],
   ] as const)('after a later check that finds %s with %o, the lines %j stand', async (finding, other, lines) => {
     const others = await checkAfter('only-here', HSM, false);
-    const { head } = await others.endCheck({} as Ledger, headOf(other, CHECKED_AT + 1), [objectWith(finding)]);
+    const { head } = await others.endCheck(new Ledger(), headOf(other, CHECKED_AT + 1), [objectWith(finding)]);
     expect(Object.values(head.review.standing)).toEqual([lines]);
   });
 
