@@ -349,4 +349,11 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     start: 0,
     steps: ['edit algorithm add', 'migrate --allow-plaintext --cut-over', 'revert home 2'],
   },
+  {
+    name: 'a key with a copy is left behind, and the copy cannot take its data key',
+    theme: 'to-fips',
+    victim: 'rsa',
+    start: 0,
+    steps: ['migrate', 'edit leave add rsa', 'migrate --allow-plaintext --cut-over'],
+  },
 ];
