@@ -1,6 +1,6 @@
 /**
- * Opens the devices that migrations name under `escrow`, and those to which runs have copied the keys that a key service
- * has imported. No playbook names them, but the gate must read them.
+ * Opens the devices that migrations name under `escrow`, and those to which runs have copied the keys that a key
+ * service has imported. No playbook names them, but the gate must read them.
  */
 import type { BoundDevice, DeviceSettings } from '../../device/adapter.ts';
 import { holdersOfImports } from '../../gate/assessment/recorded.ts';
