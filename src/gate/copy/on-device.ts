@@ -190,7 +190,9 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     if (this.#kind === 'successor' && objects.labelOf(own) === labelNumber(chosen)) return null;
 
     const oldObjects = isChosen ? [] : ((await from.bound.device.publicObjectsOf?.(this.#old.ref)) ?? []);
-    const label = oldObjects[0]?.locator.label ?? chosen;
+    // One pair can have several names, and each private key then has the public key with its id.
+    const half = oldObjects.find((each) => each.locator.id === locator.id) ?? oldObjects[0];
+    const label = half?.locator.label ?? chosen;
     const other = (await publicKeysByLabel(this.#on, options.salt))
       .get(label)
       ?.find((key) => key.fingerprint?.value !== own);

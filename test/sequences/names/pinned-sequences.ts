@@ -58,6 +58,7 @@ export const IN_CI: readonly Pinned[] = [
     'relabel source fixed-aes',
   ),
   pin('step 2 is taken on a slow clock', 'copies', 3, 'wait', 'clock -365 once', 'retire 2'),
+  pin('a replaced pair gets a second name', 'successors', 3, 'second-name source bare-ec'),
   pin('the state directory loses step 1 of a replaced key', 'statements', 1, 'backup', 'retire 1', 'revert'),
   {
     ...pin(
