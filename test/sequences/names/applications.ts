@@ -131,7 +131,8 @@ function byPublicLabel(
   if (world.oldKeys.some((other) => other !== old && other.publicLabel === publicLabel)) return null;
   const row = mapping.findLast((each) => each.class === 'public' && each.label === publicLabel);
   // A name in the column new-label is for both halves.
-  const label = row?.new_label ?? (world.rowOf(old)?.newLabel || publicLabel);
+  const listed = old.keepsPublicLabel ? '' : world.rowOf(old)?.newLabel;
+  const label = row?.new_label ?? (listed || publicLabel);
   const [found, ...more] = world.publicKeys('target').filter((key) => key.label === label);
   if (found === undefined || more.length > 0)
     return `finds ${found === undefined ? 'no' : more.length + 1} public keys`;

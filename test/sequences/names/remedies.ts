@@ -211,7 +211,8 @@ function stateElsewhere({ world, screen }: Scene): string | null {
   // A database remembers what a statement has covered, also if the state directory has forgotten it.
   const isRefused = (old: OldKey): boolean =>
     new RegExp(`^ *${old.name.label} +${old.name.id} .*that statement does not cover it`, 'm').test(screen);
-  const unstated = world.oldKeys.filter((old) => !hasStatement(world, old) || isRefused(old));
+  const lacksCell = (old: OldKey): boolean => facts.elsewhere === null && world.rowOf(old)?.statement === null;
+  const unstated = world.oldKeys.filter((old) => !hasStatement(world, old) || lacksCell(old) || isRefused(old));
   if (unstated.length === 0) return null;
   if (facts.elsewhere === null) for (const old of unstated) stateInRow(world, old);
   else facts.elsewhere = newStatement(`${STATEMENT} in note ${fixture.nextNumber()}`);
@@ -268,6 +269,7 @@ function settleGivenName({ world, habit, old }: Complaint, [, part]: RegExpExecA
   const own = keys.find((key) => !isOfOther(key));
   if (own === undefined) return null;
   if (habit !== 'rename' || givenName === undefined) {
+    old.keepsPublicLabel ||= !world.rowOf(old)?.newLabel;
     listKey(world, old, { newLabel: own.label, newId: own.id });
     old.givenName = { label: own.label, id: own.id };
     return `change the applications of ${old.name.label} to ${own.label} (id ${own.id})`;

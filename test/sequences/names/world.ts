@@ -19,6 +19,8 @@ export interface OldKey {
   readonly formerNames: Name[];
   /** Only for a pair on a token. */
   publicLabel: string | undefined;
+  /** True if the row only follows a new label that somebody has given to the private key alone. */
+  keepsPublicLabel?: boolean;
   /** The label in the meta object of a key on a YubiHSM. Its application knows no other name. */
   pkcs11Label?: string;
   /** The materials of the keys that keyferry has generated for it. */
