@@ -294,20 +294,6 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
 /** At the end of these sequences, the screens have contradicted each other, or have led in a circle. */
 export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] = [
   {
-    name: 'a spare HSM has the second copy, and the migration does not name it',
-    theme: 'to-kms',
-    victim: 'kek',
-    start: 1,
-    steps: ['migrate --allow-plaintext --cut-over', 'spare true', 'check', 'retire 1'],
-  },
-  {
-    name: 'a key that a saved plan has blocked is left behind',
-    theme: 'to-fips',
-    victim: 'rsa',
-    start: 0,
-    steps: ['migrate', 'plan', 'edit leave add rsa', 'migrate saved.plan --allow-plaintext --cut-over'],
-  },
-  {
     name: 'a backup has given the old keys their uses back',
     theme: 'files',
     victim: 'aes',

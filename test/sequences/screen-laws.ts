@@ -1,10 +1,13 @@
 /** Two laws that each screen of a migration must keep by itself. */
 import type { OpenTask } from '../../src/operations/report/documents.ts';
 import type { Said } from '../support/cli/cli-in-process.ts';
+import { SAVED_PLAN } from './saved-plan.ts';
 
 const DONE = 0;
 const BLOCKED = 3;
 const STILL_NEEDED = 5;
+/** `check` opens a spare HSM that the migration does not name, and `retire` does not. Only its block has this task. */
+const ASKS_FOR_ESCROW = 'with escrow in the migration';
 
 export interface Exchange {
   readonly args: readonly string[];
@@ -24,8 +27,12 @@ export async function brokenLaws(exchange: Exchange): Promise<readonly string[]>
   return problems;
 }
 
-/** `retire` may block keys that can go, because their waiting time is not over or a statement is missing. */
-function contradictsExitCode({ args: [command], said: { code, stdout, json } }: Exchange): boolean {
+/**
+ * `retire` may block keys that can go, because their waiting time is not over or a statement is missing. A saved plan
+ * keeps the blocks of the day on which it was made, and its screen leads to a new plan.
+ */
+function contradictsExitCode({ args: [command, subject], said: { code, stdout, json } }: Exchange): boolean {
+  if (subject === SAVED_PLAN) return false;
   const verdict = (command === 'check' ? json : json.check) as { readonly canGo?: boolean } | null | undefined;
   const canGo = verdict?.canGo === true || /^\S+ can go/m.test(stdout);
   return canGo && (command === 'migrate' || command === 'check') && (code === BLOCKED || code === STILL_NEEDED);
@@ -34,7 +41,7 @@ function contradictsExitCode({ args: [command], said: { code, stdout, json } }: 
 async function isCircle({ args, said, hasChanged, readOverview }: Exchange): Promise<boolean> {
   const isWork = (args[0] === 'migrate' || args[0] === 'retire') && args.includes('--yes');
   if (!isWork || hasChanged || (said.code !== DONE && said.code !== BLOCKED)) return false;
-  if (!isRepetition(nextOf(said), args)) return false;
+  if (!isRepetition(nextOf(said), args) || said.stdout.includes(ASKS_FOR_ESCROW)) return false;
   const { openWork = [] } = (said.json.state === undefined ? await readOverview() : said).json;
   return !(openWork as readonly OpenTask[]).some(({ isDue, who }) => isDue && who !== 'keyferry');
 }

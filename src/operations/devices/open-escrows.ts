@@ -1,14 +1,9 @@
-/**
- * Opens the devices that migrations name under `escrow`, and those to which runs have copied the keys that a key
- * service has imported. No playbook names them, but the gate must read them.
- */
+/** Opens the devices that migrations name under `escrow`. No playbook names them, but the gate must read them. */
 import type { BoundDevice, DeviceSettings } from '../../device/adapter.ts';
-import { holdersOfImports } from '../../gate/assessment/recorded.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Caller } from '../caller.ts';
 import { namedDevice, type OpenDevice, type OpenedDevices, openDevices } from './open-devices.ts';
-import { withDevicesBySerial } from './result-devices.ts';
 import { refuseSwappedDevices } from './swapped-devices.ts';
 
 export interface EscrowRequest {
@@ -51,15 +46,6 @@ export async function withEscrows(
     if (device !== undefined) escrows.push(device);
   }
   try {
-    const serials = new Set(old.flatMap(({ description }) => [...holdersOfImports(ledger, description.serial)]));
-    const devices = new Map(all.flatMap((each) => [...each.devices]));
-    const spares = await withDevicesBySerial(
-      caller,
-      { devices, close: async () => undefined },
-      { serials, known, open },
-    );
-    all.push(spares);
-    for (const [role, device] of spares.devices) if (!devices.has(role)) escrows.push(device);
     for (const device of old) refuseSwappedDevices(ledger, device, [...opened.devices.values(), ...escrows]);
   } catch (error) {
     await close();

@@ -55,6 +55,8 @@ import { type CallClock, systemClock } from '../../../workflows/clock.ts';
 export interface CheckOptions {
   readonly old: BoundDevice;
   readonly others: readonly BoundDevice[];
+  /** Devices that may have a second copy of a key whose material a key service needs. They count for nothing else. */
+  readonly spares: readonly BoundDevice[];
   readonly escrows?: readonly BoundDevice[];
   readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   readonly ledger: Ledger;
@@ -94,7 +96,9 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   const edition = ledger.editionOf(serial);
   await keepFoundCopies(options.home, ledger, serial);
   // A check speaks for all objects that exist now, also for those that have appeared since a survey.
-  await allOf([old, ...others, ...(options.escrows ?? [])].map(({ device }) => device.forgetLists?.()));
+  await allOf(
+    [old, ...others, ...options.spares, ...(options.escrows ?? [])].map(({ device }) => device.forgetLists?.()),
+  );
   const keys = await whileReadingAhead(
     old,
     others,
@@ -319,15 +323,27 @@ class Check {
   readonly #clock: CallClock;
   readonly #decisions: Decisions;
   readonly #gate: Gate;
+  readonly #gateWithSpares: Gate;
 
   constructor(options: CheckOptions, salt: string, clock: CallClock, decisions: Decisions) {
-    const { old, others, escrows, readers, ledger, openFolders, fileStates } = options;
-    const devices = new Map([old, ...others].map((bound) => [bound.role, bound]));
+    const { old, others, spares, escrows, readers, ledger, openFolders } = options;
+    const gateOver = (devices: readonly BoundDevice[]): Gate =>
+      new Gate({
+        ledger,
+        openFolders,
+        escrows,
+        readers,
+        fileStates: options.fileStates,
+        salt,
+        devices: new Map(devices.map((bound) => [bound.role, bound])),
+        now: () => clock.now(),
+      });
     this.#options = options;
     this.#salt = salt;
     this.#clock = clock;
     this.#decisions = decisions;
-    this.#gate = new Gate({ ledger, openFolders, escrows, readers, fileStates, salt, devices, now: () => clock.now() });
+    this.#gate = gateOver([old, ...others]);
+    this.#gateWithSpares = gateOver([old, ...others, ...spares]);
   }
 
   /** Returns the keys that somebody may need, sorted by label. Two copies of one key count once. */
@@ -437,7 +453,7 @@ class Check {
 
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
-    const verdict = await this.#verdictOf(record);
+    const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
     const { finding, lost, unshared, file, changed, cause, answers, isBlocked } = verdict;
     if (this.named.has(record)) this.#answers.set(record, answers);
     const isMeta = finding === 'only-here' && metaTargetOf(record.locator) !== undefined;
@@ -466,11 +482,20 @@ class Check {
     return isFed ? { ...stated, hasEncryptingPublicKey: true } : stated;
   }
 
-  #verdictOf(record: KeyRecord): Promise<Verdict> {
+  #verdictOf(gate: Gate, record: KeyRecord): Promise<Verdict> {
     const { old, consent } = this.#options;
-    const gate = this.#gate;
     const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
     return withRetry(this.#clock, () => (this.named.has(record) ? gate.explain(question) : gate.judge(question)));
+  }
+
+  /** Asks again with the spare devices, if the key has arrived and lacks only a second copy. */
+  async #withSpares(record: KeyRecord, verdict: Verdict): Promise<Verdict> {
+    const { finding, copy, salt } = verdict;
+    const needsSecondCopy = finding === 'service-need' || finding === 'other-format';
+    if (!needsSecondCopy || copy === undefined || this.#options.spares.length === 0) return verdict;
+    const spare = await this.#verdictOf(this.#gateWithSpares, record);
+    if (spare.finding !== 'same' && spare.finding !== 'lost-use') return verdict;
+    return { ...spare, copy, salt, unshared: undefined };
   }
 
   #keptCopy({ copy, salt }: Verdict): CheckResult['copy'] {

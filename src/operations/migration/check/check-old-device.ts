@@ -1,6 +1,8 @@
 /** Opens an old device and those that have its keys now, finds out whether it can go, and records the result. */
 
+import type { BoundDevice } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
+import { holdersOfImports } from '../../../gate/assessment/recorded.ts';
 import { readMigration, refuseTrustInput } from '../../../playbook/migration-file.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../../primitives/errors/or-error.ts';
@@ -23,6 +25,7 @@ import { folderOpener } from '../../devices/folder-checks.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
 import { withEscrows } from '../../devices/open-escrows.ts';
 import { withReaders } from '../../devices/open-readers.ts';
+import { withDevicesBySerial } from '../../devices/result-devices.ts';
 import { requireOtherDevices } from '../../devices/swapped-devices.ts';
 import { readDevices } from '../../project/read-devices.ts';
 import { ledgerIn } from '../../project/read-ledger.ts';
@@ -90,6 +93,9 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const request = { old: [old], ledger, known: file.devices, open, fileStates };
     const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
     opened = all;
+    const serials = sparesOf(old, ledger, escrows);
+    opened = await withDevicesBySerial(caller, opened, { serials, known: file.devices, open });
+    const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
     // Only the decisions of --leave are remembered. Those of a migration end when it no longer names their list.
     const isWithdrawn = migration !== undefined && ledger.checks.get(old.description.serial)?.hasLeaveOfMigration;
     const display = await caller.showReading('keys');
@@ -98,6 +104,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       openFolders,
       old,
       others,
+      spares,
       escrows,
       readers,
       fileStates,
@@ -238,4 +245,11 @@ function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: Ses
     throw new KeyferryError('input-invalid', `allow_lost has no use or restriction ${unknown}; nothing was done.`, {
       hint: suggestion(unknown, LOSS_NAMES) ?? `Choose among: ${LOSS_NAMES.join(', ')}, user:NAME`,
     });
+}
+
+/** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
+function sparesOf({ description }: BoundDevice, ledger: Ledger, escrows: readonly BoundDevice[]): ReadonlySet<string> {
+  const serials = holdersOfImports(ledger, description.serial);
+  for (const escrow of escrows) serials.delete(escrow.description.serial);
+  return serials;
 }
