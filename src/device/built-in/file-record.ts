@@ -39,7 +39,7 @@ export interface Encryption {
   readonly formerKeys?: readonly Locator[] | undefined;
 }
 
-/** What a record needs to know about renamed keys. records/identity/names.ts implements it. */
+/** Lets the record of a file find a key that was renamed. records/identity/names.ts implements this. */
 export interface NamesOfKeys {
   /** The rank of the newest rename, or 0. */
   readonly newestAt: number;

@@ -1,4 +1,4 @@
-/** What the records say about an old key, and what a need can foresee from that without a device. */
+/** Collects the recorded facts about an old key, from which each need makes its forecast without a device. */
 import type { DeviceKind } from '../../device/migration-abilities.ts';
 import { USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
 import type { Choices } from '../../records/ledger/current-migration.ts';

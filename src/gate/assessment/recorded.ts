@@ -51,7 +51,7 @@ export function runsAgainstEncryption(ledger: Ledger, key: Key): readonly string
   return entry === undefined ? [] : switchingRuns(...stepsOfPublicKeys(entry), entry.encryption);
 }
 
-/** What the runs have recorded about the CSR of a successor, and about the answer to it. */
+/** Holds the recorded facts about the CSR of a successor, and about its certificate. */
 export type RecordedRequest = Readonly<
   Pick<
     KeyEntry,

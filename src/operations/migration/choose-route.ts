@@ -48,7 +48,7 @@ interface Facts {
   readonly ledger: Ledger;
 }
 
-/** What plans with the inputs and the list of the migration say, by the `locatorName` of the keys. */
+/** Maps the `locatorName` of a key to the route that a plan with the migration's inputs and list has found. */
 type Planned = ReadonlyMap<string, Route>;
 
 export async function chooseRoutes(work: OpenMigration, keys: readonly SurveyedKey[], facts: Facts): Promise<Routes> {

@@ -9,7 +9,7 @@ export interface Position {
   readonly writer: string;
   /** Is greater than the rank of each record that the writer had read. */
   readonly rank: number;
-  /** What the writer's clock said, in milliseconds since the epoch. */
+  /** This is the time on the writer's clock, in milliseconds since the epoch. */
   readonly at: number;
   /** Maps each other writer to the rank of its newest record that this writer had read. */
   readonly read: Readonly<Record<string, number>>;
