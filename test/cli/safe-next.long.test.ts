@@ -18,10 +18,10 @@ function swapAddresses(fixture: MigrationFixture): void {
 test('waves whose names give no order are listed, and the smallest comes first', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('app-', 3);
-  fixture.write('keys.csv', 'label,wave\napp-0001,main\napp-0002,main\napp-0003,pilot\n');
+  fixture.write('keys.csv', 'label,wave\napp-0001,main\napp-0002,main\napp-0003,small\n');
   fixture.describe('keys: keys.csv');
   const { stdout } = await fixture.keyferry('migrate', '--dry-run');
-  expect(stdout).toMatch(/they are: pilot, main\n {2}Next: keyferry migrate --wave pilot\n/);
+  expect(stdout).toMatch(/they are: small, main\n {2}Next: keyferry migrate --wave small\n/);
 });
 
 test('a key that no route takes gets its reason, no escrow copy, and no task but the offer of a successor', async () => {

@@ -2,6 +2,7 @@
 import { count } from '../../primitives/encoding/quantities.ts';
 import { capitalised, compareNames, namesAndMore } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
+import { inWaveOrder } from '../../records/plans/wave-order.ts';
 import type { Markup } from './markup.ts';
 import { table } from './page.ts';
 
@@ -16,7 +17,7 @@ export interface WaveMember {
 const NAMED_OWNERS = 5;
 
 /**
- * Returns null if no object has a wave. `order` has the waves that come first, and `results` the order of the columns.
+ * Returns null if no object has a wave. `order` has the waves of the list, and `results` the order of the columns.
  */
 export function waveTable(
   members: readonly WaveMember[],
@@ -30,7 +31,7 @@ export function waveTable(
   const columns = results.filter((result) => members.some((member) => member.result === result));
   const hasOwners = members.some(({ owner }) => owner !== '');
   const rows: string[][] = [];
-  for (const wave of new Set([...named, ''])) {
+  for (const wave of new Set([...inWaveOrder(named), ''])) {
     const group = groups.get(wave) ?? [];
     if (group.length === 0) continue;
     const counts = columns.map((result) => count(group.filter((member) => member.result === result).length));

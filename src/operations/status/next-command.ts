@@ -23,9 +23,10 @@ import { dayOf, quantity } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
-import { areNumbered, namedKey } from '../../records/plans/key-list.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
 import { migrationOf, stageOf } from '../../records/plans/model.ts';
+import { hasOwnPlace } from '../../records/plans/wave-order.ts';
 import { type Concern, labelsOf, type Turn } from './concern.ts';
 import { type FollowedMigration, usedMigration } from './followed-migration.ts';
 import type { KnownRuns } from './known-runs.ts';
@@ -163,7 +164,7 @@ function migration(situation: Situation, { unfinished, hasWork, plan }: Progress
   const flags = [...new Set([option ?? [], given].flat())].map((each) => `--${each}`);
   const command = migrateCommand({ wave, planFile: plan?.path });
   const named = unfinished === undefined ? choices.filter((each) => each !== '') : [];
-  const isUnordered = named.length > 1 && !areNumbered(named);
+  const isUnordered = named.length > 1 && !named.some(hasOwnPlace);
   const before = isUnordered
     ? [`Choose the next wave. From the smallest to the largest, they are: ${firstNames(named, NAMED_WAVES)}`]
     : [];

@@ -25,7 +25,6 @@ import {
 } from '../../primitives/storage/table.ts';
 import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
 import {
-  areNumbered,
   isHashColumn,
   isPreparedColumn,
   isSuccessorColumn,
@@ -40,6 +39,7 @@ import {
   USAGE_COLUMN,
   usageMistake,
 } from '../../records/plans/key-list.ts';
+import { inWaveOrder } from '../../records/plans/wave-order.ts';
 import { plainTitle, readClass } from './vendor-spellings.ts';
 
 /** Enough for 100,000 keys with many columns. */
@@ -129,14 +129,14 @@ export async function readKeyList(
 export const isInWave = (row: Pick<KeyRow, 'wave'>, wave: string | undefined): boolean =>
   wave === undefined || row.wave?.toLowerCase() === wave.normalize().toLowerCase();
 
-/** Numbered waves are due in the order of their numbers. Among others, the smallest comes first, as it risks least. */
+/** Among the waves whose names give no order, the smallest comes first, because it risks least. */
 export function wavesOf(rows: readonly KeyRow[]): readonly string[] {
   const groups = groupBy(
     rows.flatMap(({ wave }) => wave || []),
     (wave) => wave.toLowerCase(),
   );
   const waves = [...groups.values()].sort((a, b) => a.length - b.length).flatMap((names) => names.slice(-1));
-  return areNumbered(waves) ? waves.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })) : waves;
+  return inWaveOrder(waves);
 }
 
 /** `columns` is null for a list without a heading. */

@@ -157,7 +157,3 @@ export function newNameInWords({ newName }: Listing): string | undefined {
 
 /** The fields that plans and reports add for a key from a list. */
 export const listingJson = ({ newName, wave, columns }: Listing): Listing => ({ newName, wave, columns });
-
-/** True if the names of these waves differ only in a number, which gives their order. */
-export const areNumbered = (waves: readonly string[]): boolean =>
-  new Set(waves.map((wave) => wave.toLowerCase().replaceAll(/\d+/g, '0'))).size === 1;
