@@ -189,6 +189,8 @@ const NO_CHOICES: Partial<Choices> = {
   certificates: 'certificates',
   newNameOf: () => undefined,
   listedHashOf: () => undefined,
+  owners: [],
+  ownerOf: () => undefined,
   listedUsageOf: () => undefined,
   preparedCellOf: () => undefined,
   namedSuccessorOf: () => undefined,

@@ -42,7 +42,7 @@ const nothing = (): undefined => undefined;
 const NO_CHOICES = {
   ...{ to: 'target', inputs: {}, waves: [], isWithoutSwitchOff: false },
   ...{ waveOf: () => '', whyLeft: () => null, whyUnlisted: () => null, trustIn: () => [] },
-  ...{ statementFor: nothing, namedSuccessorOf: nothing, listedHashOf: nothing },
+  ...{ statementFor: nothing, namedSuccessorOf: nothing, listedHashOf: nothing, ownerOf: nothing },
 };
 
 export async function recordedKey(situation: Situation): Promise<{ key: AssessedKey; migration: Route }> {

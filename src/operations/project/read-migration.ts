@@ -24,6 +24,7 @@ import type { Choices, CurrentMigration } from '../../records/ledger/current-mig
 import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import { asStatement, consentIn } from '../../records/ledger/run-facts.ts';
 import { trustFinder } from '../../records/ledger/trust-statements.ts';
+import { ownerIn } from '../../records/plans/key-list.ts';
 import type { SessionOptions } from '../caller.ts';
 import { loadFileJob } from './file-job.ts';
 import { defaultWaitingDays } from './waiting-days.ts';
@@ -297,6 +298,8 @@ async function choicesOf(
     quorum: approval?.quorum ?? 0,
     waves,
     waveOf: (object) => (rowOf === undefined || rowOf instanceof KeyferryError ? '' : rowOf(object)?.wave),
+    owners: list instanceof KeyferryError ? [] : (list?.owners ?? []),
+    ownerOf: (object) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(object)?.owner),
     whyUnlisted(key, planned) {
       if (keys === undefined || rowOf === undefined) return null;
       if (rowOf instanceof KeyferryError) return `the list of keys cannot be read (${reasonIn(rowOf)})`;
@@ -329,8 +332,9 @@ async function readRows(
   path: string,
   sheet: string | undefined,
   names: Names,
-): Promise<{ rowOf: ReturnType<typeof rowFinder>; waves: readonly string[] }> {
+): Promise<{ rowOf: ReturnType<typeof rowFinder>; waves: readonly string[]; owners: readonly string[] }> {
   const { readKeyList, wavesOf } = await import('../../plan/selection/read-key-list.ts');
   const list = await readKeyList(path, { sheet });
-  return { rowOf: rowFinder(list, names), waves: wavesOf(list.rows) };
+  const owners = [...new Set(list.rows.map(ownerIn))].filter(Boolean);
+  return { rowOf: rowFinder(list, names), waves: wavesOf(list.rows), owners };
 }

@@ -7,7 +7,7 @@ import { formsOfKey, formsOfName } from '../../primitives/keys/key-name.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { effectsOfItem, lastingEffectLines } from '../../records/plans/effects.ts';
-import { type Listing, namedSuccessorIn } from '../../records/plans/key-list.ts';
+import { type Listing, namedSuccessorIn, ownerIn } from '../../records/plans/key-list.ts';
 import {
   type MigrationPlan,
   mayExpose,
@@ -97,10 +97,10 @@ export function stageInWords(stage: SavedStage, head: MigrationPlan['head']): st
 const WHAT = { blocked: 'blocked', done: 'nothing more', stays: 'stays behind' } as const;
 const FATE_OF = { move: 'work', duplicate: 'done', skip: 'stays', block: 'blocked' } as const;
 
-export const listed = ({ newName, wave = '', columns = {} }: Listing) => ({
+export const listed = ({ newName, wave = '', columns }: Listing) => ({
   newName: [newName?.label ?? [], newName?.id === undefined ? [] : `id ${newName.id}`].flat().join(', '),
   wave,
-  owner: Object.entries(columns).find(([title]) => /owner/i.test(title))?.[1] ?? '',
+  owner: ownerIn({ columns }),
 });
 
 export function objectLines({ head, stages, others }: MigrationPlan): readonly ObjectLine[] {

@@ -18,6 +18,7 @@ import {
   type NamedObject,
   namedKey,
   namedSuccessorIn,
+  ownerIn,
   preparedCellIn,
   statementOf,
   trustStatementOf,
@@ -180,6 +181,8 @@ function formsOfRow({ name, label, id }: KeyRow): readonly string[] {
 export interface FoundRow {
   /** Empty if the row has no wave. */
   readonly wave: string;
+  /** Empty if the row has no owner. */
+  readonly owner: string;
   readonly newName: Listing['newName'];
   readonly namedSuccessor: string | undefined;
   readonly hash: string | undefined;
@@ -210,6 +213,7 @@ export function rowFinder(list: KeyList, names: Names): (key: NamedObject) => Fo
   for (const row of 'rows' in list ? list.rows : []) {
     const found = {
       wave: row.wave ?? '',
+      owner: ownerIn(row),
       newName: row.newName,
       namedSuccessor: namedSuccessorIn(row),
       hash: listedHashIn(row),

@@ -82,6 +82,10 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly waves: readonly string[];
   /** Returns the empty text for an object without a wave, and undefined if the list of keys does not have it. */
   waveOf(object: NamedObject): string | undefined;
+  /** The different cells in the column `owner` of the list of keys. */
+  readonly owners: readonly string[];
+  /** Returns the empty text for a row without an owner, and undefined unless a readable list has a row for it. */
+  ownerOf(object: NamedObject): string | undefined;
   /** The name of the device that must have an exportable copy of each key that moves. */
   readonly escrow: string | undefined;
   /** The path of the list of keys. */

@@ -71,6 +71,18 @@ export type KeyList =
 export const statementOf = (listing: Listing = {}): string | undefined =>
   statementUnder(listing, 'elsewhere', (title) => title.toLowerCase() === 'elsewhere');
 
+/** Returns the title of the cell that names the owner. `owner` takes precedence over titles such as `owner email`. */
+export function ownerColumnIn({ columns = {} }: Listing): string | undefined {
+  const titles = Object.keys(columns).filter((title) => /owner/i.test(title));
+  return titles.find((title) => /^owners?$/i.test(title)) ?? titles[0];
+}
+
+/** Returns the empty text if the row names no owner. */
+export const ownerIn = (listing: Listing): string => listing.columns?.[ownerColumnIn(listing) ?? ''] ?? '';
+
+/** Two names of owners or waves are the same if this text is. People vary the case and the spaces. */
+export const comparableName = (name: string): string => name.normalize().toLowerCase().replace(/\s+/g, ' ').trim();
+
 /** A column `trust` is the user's own. */
 export const isTrustColumn = (title: string): boolean => /^trust[\s_-]?statement$/i.test(title);
 
