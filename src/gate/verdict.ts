@@ -17,6 +17,8 @@ export interface Verdict extends Pick<FoundCopy, 'finding' | 'reason' | 'copy' |
   readonly file?: string | undefined;
   readonly cause?: Open['cause'];
   readonly changed?: Open['changed'];
+  /** The uses, users and restrictions that the copy or successor lacks, with or without consent. */
+  readonly lacks?: readonly string[] | undefined;
   /** True if the ledger has a copy or successor on these devices that does not hold. */
   readonly refutes: boolean;
 }
@@ -34,8 +36,10 @@ export function verdictOf(atRisk: ObjectAtRisk, answers: Answers, blocking: Need
   }
   const { substitute } = atRisk;
   const { copy, salt } = substitute.kind === 'copy' ? substitute : {};
-  const { lost, unshared } = substitute.kind === 'none' ? {} : substitute;
-  const common = { copy, salt, lost, unshared, isBlocked, answers, refutes: refutesLedger(atRisk) };
+  const { lost, unshared, waived = [], taken = [] } = substitute.kind === 'none' ? {} : substitute;
+  const lacking = new Set([...(lost ?? []), ...waived, ...taken]);
+  const lacks = lacking.size === 0 ? undefined : [...lacking];
+  const common = { copy, salt, lost, lacks, unshared, isBlocked, answers, refutes: refutesLedger(atRisk) };
   if (blocking === undefined || refusal === undefined) return { ...common, ...clearanceOf(substitute, answers) };
   // People may leave a key without a substitute behind, so they must learn of a listed file that needs it.
   const files = ABOUT_SUBSTITUTE.includes(blocking) ? ifOpen(answers.files) : undefined;

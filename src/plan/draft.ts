@@ -49,6 +49,7 @@ export interface Draft {
   trust?: PlanItem['trust'];
   isTrustOpen?: PlanItem['isTrustOpen'];
   unused?: PlanItem['unused'];
+  lacks?: PlanItem['lacks'];
   refutes?: PlanItem['refutes'];
   isUnproven?: PlanItem['isUnproven'];
   successor?: PlanItem['successor'];

@@ -160,6 +160,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
     trust && { trust },
     isTrustOpen && { isTrustOpen },
     action === 'move' && unused && { unused },
+    action === 'move' && draft.lacks && { lacks: shared(draft.lacks, previous?.lacks) },
     successorType && { successorType },
     successorName && { successorName },
   );

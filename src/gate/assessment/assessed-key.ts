@@ -3,7 +3,7 @@
  * each key has exactly one, so all screens have one total.
  */
 import type { Decision, KeyEntry, Objection } from '../../records/ledger/entry.ts';
-import type { Dated, Outcome, Witness } from '../../records/ledger/facts.ts';
+import type { Arrival, Dated, Outcome, Witness } from '../../records/ledger/facts.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { byRank, isAtLeast, outranks } from '../../records/order/moment.ts';
@@ -74,6 +74,21 @@ export class AssessedKey implements Dossier {
 
   get isDestroyed(): boolean {
     return this.ledgerEntry.destroyed !== undefined;
+  }
+
+  /** The copy or successor that applications can use, under its present name. */
+  get substitute(): Arrival | undefined {
+    return this.place === 'needsAttention' && this.objection?.lost === undefined ? undefined : this.ledgerEntry.arrival;
+  }
+
+  /** The uses, users and restrictions that the copy or successor is known to lack. */
+  get lacks(): readonly string[] {
+    return (this.arrival !== null && (this.isDestroyed || this.isChecked) && this.ledgerEntry.lacks) || [];
+  }
+
+  /** The path that the newest CSR of the successor had when a run wrote it. */
+  get requestPath(): string | undefined {
+    return this.ledgerEntry.requestFile?.path;
   }
 
   /** When its copy expires, in milliseconds since the epoch. */

@@ -106,7 +106,7 @@ async function objectionToItem(
     return `${reason}; if nobody needs that, pass -i allow_lost=${[...(question.allowedLosses ?? []), ...lost].join(',')}`;
   if (isBlocked) return reason;
   noteStatements(draft, verdict);
-  if (loss === 'key') draft.answers = verdict.answers;
+  if (loss === 'key') Object.assign(draft, { answers: verdict.answers, lacks: verdict.lacks });
   if (FINDINGS[finding].mayGo) {
     if (salt !== null) draft.gate ??= 'proven';
     if (finding === 'accepted') notes.push(reason);

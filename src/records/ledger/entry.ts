@@ -190,6 +190,8 @@ export class KeyEntry {
   declare replacedVersion: number | undefined;
   /** Set if the newest check has found no copy that decrypts the data of the old device. */
   declare hasOtherFormat: true | undefined;
+  /** The names in `allow_lost` of all that its copy or successor lacked at the newest check, or at the destruction. */
+  declare lacks: readonly string[] | undefined;
   /** Set if the key has a CA certificate or a self-signed one, so that verifiers may have stored it. */
   declare isTrustAnchor: true | undefined;
   /** See KeyRecord. It stays when the certificate is deleted, so that the key keeps its name. */

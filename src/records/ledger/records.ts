@@ -98,6 +98,8 @@ export interface CheckResult {
   readonly copy?: Locator;
   /** The uses that its copies lack, by their names in `allow_lost`. */
   readonly lost?: readonly string[] | undefined;
+  /** Like `lost`, and with the losses that people have accepted. Releases up to 0.7.0 have not recorded them. */
+  readonly lacks?: readonly string[] | undefined;
   /** The differences of a new certificate from its request, by their names in `allow_changed`. */
   readonly changed?: readonly string[] | undefined;
   /** The copy or successor, if `lost` names users with whom it is not shared. */

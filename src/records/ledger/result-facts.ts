@@ -40,7 +40,8 @@ function noteDecisions({ entry, view, result: { decision, removedStatement } }: 
   if (unused !== undefined && unused.by.run === removedStatement) entry.unused = { ...unused, isRemoved: ALWAYS };
 }
 
-function noteLosses({ entry, result: { finding, lost }, fact }: CheckedKey): void {
+function noteLosses({ entry, result: { finding, lost, lacks = lost }, fact }: CheckedKey): void {
+  if (entry.destroyed === undefined && lacks !== entry.lacks) entry.lacks = lacks;
   // This check replaces the one that may have seen these uses.
   entry.noteUses(lost ?? []);
   if (FINDINGS[finding].refutes && lost === undefined) entry.lose(fact.by.devices, fact);

@@ -599,6 +599,7 @@ class RunFacts {
     const destroyed = this.#destroyed.get(index);
     if (destroyed !== undefined) {
       entry.destroyed = destroyed;
+      if (stored.item.lacks !== undefined) entry.lacks = stored.item.lacks;
       this.#ledger.folders.noteDestroyed(entry.locator, this.#record.run);
       this.#ledger.lastingRuns.add(this.#record.run);
     }

@@ -49,6 +49,7 @@ export function itemLine(item: PlanItem): string {
     trust: item.trust,
     isTrustOpen: item.isTrustOpen,
     unused: item.unused,
+    lacks: item.lacks,
     refutes: item.refutes,
     isUnproven: item.isUnproven,
     successor: item.successor,

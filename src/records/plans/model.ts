@@ -50,6 +50,8 @@ export interface PlanItem {
   readonly isTrustOpen?: true;
   /** For a key that cannot be switched off: the statement that no application uses it. */
   readonly unused?: string;
+  /** For a key that the run destroys: the names in `allow_lost` of all that its copy or successor lacks. */
+  readonly lacks?: readonly string[];
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
   readonly refutes?: true;
   /** True if a key service has the copy already, and the run must still prove its material. */

@@ -454,7 +454,7 @@ class Check {
   async #ask(record: KeyRecord): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
     const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
-    const { finding, lost, unshared, file, changed, cause, answers, isBlocked } = verdict;
+    const { finding, lost, lacks, unshared, file, changed, cause, answers, isBlocked } = verdict;
     if (this.named.has(record)) this.#answers.set(record, answers);
     const isMeta = finding === 'only-here' && metaTargetOf(record.locator) !== undefined;
     const reason = onlyCopy(isMeta ? `it ${UNUSED_META_OBJECT}` : verdict.reason);
@@ -465,6 +465,7 @@ class Check {
       reason,
       lost,
       unshared,
+      ...(lacks && { lacks }),
       ...(copy && { copy }),
       ...(changed && { changed }),
       ...(cause && { cause }),
