@@ -190,8 +190,8 @@ export const hasAliases = (device: Partial<HasAliases>): device is HasAliases =>
 
 /** A key service that cannot compare most of its keys remembers from which material each of them comes. */
 export interface ShowsOrigins {
-  /** Leaves out the keys that come from the device with this serial number, and those that were given up. */
-  origins(kind: 'copy' | 'successor', exceptSerial: string): Promise<readonly KeyOrigin[]>;
+  /** Leaves out the keys that were given up. `serial` is that of the old device that asks. */
+  origins(kind: 'copy' | 'successor', serial: string): Promise<readonly KeyOrigin[]>;
 }
 
 export interface KeyOrigin {
@@ -202,6 +202,8 @@ export interface KeyOrigin {
   readonly fingerprint: Fingerprint;
   readonly salt: string;
   readonly kcv: string | null;
+  /** True if the old key was on the device that asks. */
+  readonly isOfSameDevice?: boolean;
 }
 
 /** The device records the last use of each key. */

@@ -1,6 +1,6 @@
 /**
  * Writes the fingerprint of the old key into a tag of its KMS key, and reads it back. AWS KMS cannot compare a
- * symmetric key, so only this tag lets a second device with the same key find it without the state directory.
+ * symmetric key, so only this tag lets a second device, or a renamed key, find it without the state directory.
  */
 import { createHash } from 'node:crypto';
 import type { KeyOrigin, ShowsOrigins } from '../../device/abilities.ts';
@@ -24,17 +24,18 @@ export function originTag(like: KeyRef | undefined, salt: Uint8Array | undefined
   return { [ORIGIN_TAG]: parts.join(':') };
 }
 
-function originOf({ metadata, tags }: CatalogEntry, exceptDevice: string): KeyOrigin | undefined {
+function originOf({ metadata, tags }: CatalogEntry, askingDevice: string): KeyOrigin | undefined {
   const [device, salt = '', name, value = '', kcv] = tags[ORIGIN_TAG]?.split(':') ?? [];
   const method = FINGERPRINT_METHODS.find((each) => each === name);
   if (method === undefined || !/^([0-9a-f]{2})+$/.test(salt)) return undefined;
-  if (device === exceptDevice || tags[GIVEN_UP_TAG] !== undefined) return undefined;
+  if (tags[GIVEN_UP_TAG] !== undefined) return undefined;
   const label = labelOf(metadata, tags);
-  return { id: metadata.KeyId ?? '', label, fingerprint: { method, value }, salt, kcv: kcv || null };
+  const material = { fingerprint: { method, value }, salt, kcv: kcv || null };
+  return { id: metadata.KeyId ?? '', label, ...material, isOfSameDevice: device === askingDevice };
 }
 
 export const showsOrigins = (kms: KmsConnection): ShowsOrigins => ({
-  async origins(kind, exceptSerial) {
+  async origins(kind, serial) {
     const [origin, catalog] = kind === 'copy' ? ['EXTERNAL', kms.catalog] : ['AWS_KMS', kms.catalog.withGenerated()];
     const entries = await catalog.all().catch((error: unknown) => {
       // The preview of the step that would create a key names what is missing.
@@ -42,7 +43,7 @@ export const showsOrigins = (kms: KmsConnection): ShowsOrigins => ({
         return [];
       throw error;
     });
-    const device = deviceDigest(exceptSerial);
+    const device = deviceDigest(serial);
     return entries.flatMap((entry) => (entry.metadata.Origin === origin && originOf(entry, device)) || []);
   },
 });

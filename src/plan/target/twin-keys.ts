@@ -1,12 +1,13 @@
 /**
  * Finds the key that a key service already has for the same material from another device, such as the second HSM of a
- * failover pair. Names prove nothing here. The source computes its fingerprint again with the salt of each earlier run.
+ * failover pair, or from a key that was renamed after the state directory had lost its import. Names prove nothing
+ * here. The source computes its fingerprint again with the salt of each earlier run.
  */
 import type { KeyOrigin } from '../../device/abilities.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import { oldKeyHas, refOn, saltBytes } from '../../device/proof/material.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import { type KeyRecord, labelText } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { isPreparedKey } from '../../records/ledger/prepared-keys.ts';
@@ -43,10 +44,24 @@ function* recordedTwins({ source, target, kind }: TwinSearch, ledger: Ledger | u
   }
 }
 
+/** Each name of a material gets a key of its own, so the keys that runs have tied to this device are no twins. */
+function tiedIds({ source, target }: TwinSearch, ledger: Ledger | undefined): ReadonlySet<string> {
+  const ids = new Set<string>();
+  for (const { locator, arrivals } of ledger?.allKeys() ?? [])
+    for (const arrival of locator.serial === source.description.serial ? arrivals : [])
+      if (arrival.locator.serial === target.description.serial) ids.add(arrival.locator.id);
+  return ids;
+}
+
 async function groupsOf(search: TwinSearch, { gate }: PreviewContext): Promise<readonly Group[]> {
   const { source, target, kind } = search;
   const tagged = (await target.device.origins?.(kind, source.description.serial)) ?? [];
-  const twins: readonly Twin[] = [...tagged, ...recordedTwins(search, gate?.ledger)];
+  // A plan finds a renamed pair by its public key.
+  const isNeeded = ({ isOfSameDevice, fingerprint }: Twin): boolean =>
+    !isOfSameDevice || fingerprint.method !== 'public-key';
+  const candidates = [...tagged.filter(isNeeded), ...recordedTwins(search, gate?.ledger)];
+  const tied = tiedIds(search, candidates.length === 0 ? undefined : gate?.ledger);
+  const twins: readonly Twin[] = candidates.filter(({ id }) => !tied.has(id));
   const groups = groupBy(twins, ({ salt, fingerprint }) => `${salt} ${fingerprint.method}`);
   return [...groups.values()].flatMap((group) =>
     group.slice(0, 1).map(({ salt, fingerprint }) => ({
@@ -90,5 +105,22 @@ export async function findTwin(
   GROUPS.set(context, groups);
   const twins: Twin[] = [];
   for (const group of await groups) twins.push(...(await twinsIn(group, search.source, record)));
-  return twins.find(({ label }) => label === record.locator.label) ?? twins[0];
+  const namesake = twins.find(({ label }) => label === record.locator.label);
+  // The service finds the key of an unchanged name by itself.
+  if (namesake !== undefined) return namesake.isOfSameDevice ? undefined : namesake;
+  for (const twin of twins) if (!(await isOfSecondName(twin, record, search.source, context))) return twin;
+  return undefined;
+}
+
+/** True if the source has the material under the label of the twin too. A key that cannot answer may have it. */
+async function isOfSecondName(
+  twin: Twin,
+  { locator }: KeyRecord,
+  source: BoundDevice,
+  { gate }: PreviewContext,
+): Promise<boolean> {
+  const named = (await gate?.keysNamed(source.role, labelText(twin.label) ?? twin.label)) ?? [];
+  for (const key of named.filter(({ label, type }) => label === twin.label && type === locator.type))
+    if (key.class === locator.class && (await oldKeyHas(source, key, twin)) !== false) return true;
+  return false;
 }
