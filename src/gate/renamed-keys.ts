@@ -60,7 +60,7 @@ async function followOldKeys(reading: KeyReading): Promise<void> {
   const matches = await inParallel(unrecorded, keysAtOnce([old]), (key) => matchesOf(key, suspects, reading));
   const isKnown = (key: KeyRecord): boolean => [ledger.find(key) ?? []].flat().some((entry) => !missing.has(entry));
   const possible = await withoutCompanions(matches.flat(), isKnown, ledger);
-  const { proven, hinted } = chooseMatches(withoutSecondNames(possible, ledger));
+  const { proven, hinted } = chooseMatches(withDoubts(withoutSecondNames(possible, ledger)));
   await ledger.follow(
     proven.map(({ entry: { locator: from, kcv, displacedAt = null }, key }) => ({
       ...{ from, to: key.locator, kcv, displacedAt },
@@ -111,6 +111,17 @@ function withoutSecondNames(matches: readonly Match[], ledger: Ledger): readonly
   return matches.filter(
     (match) => rankOf(match) > 0 || !claimed.has(match.entry) || ledger.find(match.key) === undefined,
   );
+}
+
+/** A proof is only a hint while a key that has kept more of the name cannot answer, because both may have the secret. */
+function withDoubts(matches: readonly Match[]): readonly Match[] {
+  const withHistory = matches.filter(({ entry }) => entry.hasHistory);
+  const proven = new Set(withHistory.flatMap(({ answer, key }) => (answer === 'same' ? key : [])));
+  const silent = withHistory.filter(({ answer, key }) => answer === 'perhaps' && !proven.has(key));
+  const rivals = groupBy(silent, ({ entry }) => entry);
+  const hasRival = (match: Match): boolean =>
+    (rivals.get(match.entry) ?? []).some((each) => rankOf(each) > rankOf(match));
+  return matches.map((match) => (hasRival(match) ? { ...match, answer: 'perhaps' } : match));
 }
 
 /**
