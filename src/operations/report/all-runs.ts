@@ -3,6 +3,7 @@
  * arrived with a later run.
  */
 
+import { locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { targetKeyOf } from '../../records/journal/journal.ts';
 import type { Moment } from '../../records/order/moment.ts';
@@ -71,6 +72,18 @@ export class AllRuns {
     for await (const key of copiesUnderOtherLabels(home, devices, { since: this.#rollbacks, renames })) {
       const hasRow = [key, ...underFormerNames(key, renames)].some((each) => this.#mapped.has(identityOf(each)));
       if (!hasRow) this.#mapped.set(identityOf(key), key);
+    }
+    if (renames.newestAt > 0) this.#shareAliases();
+  }
+
+  /** Only the run that has brought a key knows its alias, and its row has the name that the old key had then. */
+  #shareAliases(): void {
+    const aliases = new Map<string, string>();
+    for (const { names, arrival } of this.#mapped.values())
+      if (names.alias !== '') aliases.set(locatorName(arrival.locator), names.alias);
+    for (const [identity, key] of aliases.size === 0 ? [] : this.#mapped) {
+      const alias = key.names.alias === '' ? aliases.get(locatorName(key.arrival.locator)) : undefined;
+      if (alias !== undefined) this.#mapped.set(identity, { ...key, names: { ...key.names, alias } });
     }
   }
 
