@@ -9,7 +9,8 @@ export async function objections({ context: { ledger }, question, kind, substitu
   if (others?.problem !== undefined && ledger.isCounted(locator))
     return open('unknown-needs', `another computer may need it (${others.problem.message} ${others.problem.hint})`);
   const seenAt = 'seenAt' in substitute ? substitute.seenAt : undefined;
-  const all = await Promise.all(ledger.names.allNames(locator).map((name) => others?.against(name, seenAt) ?? []));
+  const names = [...ledger.names.allNames(locator), ...ledger.names.underFormerSerials(locator)];
+  const all = await Promise.all(names.map((name) => others?.against(name, seenAt) ?? []));
   const objection = all.flat().find(({ finding }) => kind !== 'retire' || !holdsUpOnlyDestruction(finding));
   return objection === undefined ? notConcerned('no-objection') : open('objected', objection.reason);
 }

@@ -154,6 +154,11 @@ export class Names implements NamesOfKeys {
     return [key, ...this.formerNames(key), ...(hinted === undefined ? NONE : [hinted, ...this.formerNames(hinted)])];
   }
 
+  /** Returns the key under each former serial number of its device. A key without facts has no such rename. */
+  underFormerSerials(key: Locator): readonly Locator[] {
+    return this.#formerSerials.get(key.serial)?.map((serial) => ({ ...key, serial })) ?? NONE;
+  }
+
   /** Returns the key under each former name by which a row still means it. A taken label or id means the other key. */
   underFormerNames<Key extends Named>(named: Key): readonly Key[] {
     // Only the locator of a key has a serial number.

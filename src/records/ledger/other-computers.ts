@@ -245,7 +245,7 @@ function resultsByName(
   const former = objects.flatMap((object) => {
     const earlier =
       'key' in object
-        ? names.formerNames(object.key.locator).map(nameOfKey)
+        ? [...names.underFormerSerials(object.key.locator), ...names.formerNames(object.key.locator)].map(nameOfKey)
         : names.serialsOf(serial).map((each) => nameOfObject(each, object));
     return earlier.map((name) => [name, object.result] as const);
   });
