@@ -71,6 +71,15 @@ export const IN_CI: readonly Pinned[] = [
     ),
     hasTwoComputers: true,
   },
+  pin('an AES key in KMS is relabelled after the loss of the state', 'kms', 1, 'revert', 'relabel source aes'),
+  pin(
+    'a key of a restored YubiHSM gets a second name',
+    'kms',
+    1,
+    'restore source ec',
+    'check',
+    'second-name source ec',
+  ),
 ];
 
 export const ONLY_IN_SOAK: readonly Pinned[] = [
@@ -101,4 +110,36 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
   pin('a run sets a deleted alias again', 'kms', 1, 'relabel target ec'),
   pin('an alias is moved to a foreign key', 'kms', 1, 'foreign-label target aes'),
   pin('a KMS key loses its tags', 'kms', 1, 'untag target aes'),
+  pin('an AES key gets a second name after the loss of the state', 'kms', 1, 'revert', 'second-name source aes'),
+  pin(
+    'a later plan finds a relabelled key in KMS',
+    'kms',
+    1,
+    'leave source aes',
+    'check',
+    'shift source aes',
+    'retire 2',
+    'restore source aes',
+  ),
+  pin(
+    'a relabelled key cannot give its proof, and its second name can',
+    'statements',
+    2,
+    'swap source fixed-aes',
+    'second-name source fixed-aes',
+  ),
+  {
+    ...pin(
+      'another computer has objected to a new key before the old HSM is restored',
+      'kms',
+      1,
+      'regenerate source ec',
+      'backup',
+      'check',
+      'check',
+      'restore source aes',
+      'revert',
+    ),
+    hasTwoComputers: true,
+  },
 ];

@@ -23,7 +23,8 @@ export async function followScreens(referee: NameReferee, habit: Habit): Promise
     const migrated = await operator.type('home', [...MIGRATE_ALL.split(' '), '--yes']);
     const checked = await operator.type('home', ['check']);
     const isRetiring = checked.code === 0 || /take step 2 of the retirement again/.test(checked.stdout);
-    const screen = isRetiring ? await retire(referee, screenOf(checked)) : screenOf(migrated) + screenOf(checked);
+    const retired = isRetiring ? await retire(referee, screenOf(checked)) : undefined;
+    const screen = retired ?? screenOf(migrated) + screenOf(checked);
     const needed = world.oldKeys.filter((old) => !mayBeLeft(world, old));
     if (!needed.some((old) => world.onSource(old))) return await referee.requireApplications(needed, 'loss');
     const hasActed = await applyRemedies({ world, computers: referee.computers, operator, habit, screen });
@@ -33,8 +34,8 @@ export async function followScreens(referee: NameReferee, habit: Habit): Promise
   referee.require('no-progress', ['The screens do not lead to the destruction of the old keys.']);
 }
 
-/** Types each step of the retirement that a screen names as the next. Returns the last screen. */
-async function retire(referee: NameReferee, first: string): Promise<string> {
+/** Types each step of the retirement that a screen names as the next. Returns the last screen, if any. */
+async function retire(referee: NameReferee, first: string): Promise<string | undefined> {
   let screen = first;
   for (let count = 0; count < MAX_RETIREMENT_COMMANDS; count += 1) {
     const next = [...screen.matchAll(/^ {2}Next: (.*)$/gm)].at(-1)?.[1] ?? '';
@@ -43,9 +44,10 @@ async function retire(referee: NameReferee, first: string): Promise<string> {
     if (next.includes('--skip-wait')) referee.fixture.history.now += 31 * DAY_MS;
     const previous = screen;
     screen = await takeStep(referee, step);
-    if (screen === previous) break;
+    const hasWrongClock = referee.computers.shift !== 0 && /make sure that the clock/.test(screen);
+    if (screen === previous || hasWrongClock) break;
   }
-  return screen;
+  return screen === first ? undefined : screen;
 }
 
 /** Repeats the command after the signatures. */
