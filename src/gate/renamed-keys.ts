@@ -113,7 +113,7 @@ function withoutSecondNames(matches: readonly Match[], ledger: Ledger): readonly
   );
 }
 
-/** A proof is only a hint while a key that has kept more of the name cannot answer, because both may have the secret. */
+/** Both keys may have the secret, so a proof is only a hint while a key with more of the name cannot answer. */
 function withDoubts(matches: readonly Match[]): readonly Match[] {
   const withHistory = matches.filter(({ entry }) => entry.hasHistory);
   const proven = new Set(withHistory.flatMap(({ answer, key }) => (answer === 'same' ? key : [])));

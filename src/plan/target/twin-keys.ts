@@ -47,7 +47,7 @@ function* recordedTwins({ source, target, kind }: TwinSearch, ledger: Ledger | u
 /** Each name of a material gets a key of its own, so the keys that runs have tied to this device are no twins. */
 function tiedIds({ source, target }: TwinSearch, ledger: Ledger | undefined): ReadonlySet<string> {
   const ids = new Set<string>();
-  for (const { locator, arrivals } of ledger?.allKeys() ?? [])
+  for (const { locator, arrivals } of ledger?.whereabouts.keys() ?? [])
     for (const arrival of locator.serial === source.description.serial ? arrivals : [])
       if (arrival.locator.serial === target.description.serial) ids.add(arrival.locator.id);
   return ids;
