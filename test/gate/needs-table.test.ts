@@ -170,6 +170,7 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['a foreign key has its label and id', 'aes', [further('target', FOREIGN), allowing('name')], 'shared-name', 'shared-name', 'shared-name', '-', 'shared-name', 'run'],
     ['a foreign key has its label', 'aes', [further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'taken-name', '-', 'taken-name', 'run'],
     ['so it is on a YubiHSM', 'aes', [to(yubihsm), further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'taken-name', '-', 'taken-name', 'run'],
+    ['a foreign key has its former label', 'aes', [copy({ label: 'shop' }), further('target', { ...FOREIGN, id: '02' })], 'taken-name', 'taken-name', 'taken-name', '-', 'taken-name', 'run'],
     ['its applications search by id', 'aes', [further('target', { ...FOREIGN, id: '02' }), allowing('name')], 'says', 'says', 'taken-name', '-', 'says', 'run'],
     ['a foreign public key has the label of its public key', 'signer', [further('target', { ...FOREIGN, id: '02', class: 'public' })], 'taken-name', 'taken-name', 'taken-name', '-', 'taken-name', 'run'],
     ['two old public keys had no label', 'signer', [UNLABELLED, further('target', { ...FOREIGN, id: '02', class: 'public' })], 'met', 'taken-name', 'taken-name', '-', 'met', 'run'],

@@ -1,7 +1,8 @@
 /** Single answers from the records, for plans and checks. They cost less than the assessment of a key. */
 
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
-import type { Decision, KeyEntry, Objection } from '../../records/ledger/entry.ts';
+import type { Decision, KeyEntry, KeyView, Objection } from '../../records/ledger/entry.ts';
+import type { NamedDevice, Outcome } from '../../records/ledger/facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { hasRemovedStatement, outOfService } from '../../records/ledger/out-of-service.ts';
 import type { CheckResult } from '../../records/ledger/records.ts';
@@ -10,6 +11,20 @@ import { stepsOfPublicKeys, switchingRuns } from '../../records/ledger/way-back.
 type Key = Parameters<Ledger['find']>[0];
 
 export const objectionTo = (ledger: Ledger, key: Key): Objection | undefined => ledger.find(key)?.objection;
+
+/** True if the device shows the key as the ledger has last seen it, as far as its route depends on that. */
+export function isAsLastSeen(ledger: Ledger, key: KeyView): boolean {
+  const entry = ledger.find(key);
+  return entry?.exportable === key.exportable && entry.lastUses.join() === key.uses.join();
+}
+
+/** True if an unfinished run has a plan that brings the key to one of these devices. */
+export function isOnItsWay(ledger: Ledger, key: Key, to: readonly NamedDevice[]): boolean {
+  const entry = ledger.find(key);
+  const isTarget = ({ serial }: NamedDevice): boolean => to.some((device) => device.serial === serial);
+  const isPending = ({ state, by }: Outcome): boolean => state === 'open' && by.devices.some(isTarget);
+  return entry?.arrivals.length === 0 && entry.outcomes.some(isPending);
+}
 
 export const decisionAbout = (ledger: Ledger, key: Key): Decision | undefined => ledger.find(key)?.decision;
 

@@ -16,7 +16,7 @@ import { viewOf } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { keyIdInCell } from '../../records/ledger/prepared-keys.ts';
 import { hasCause } from '../../records/plans/causes.ts';
-import { type Listing, namedSuccessorIn, preparedCellIn } from '../../records/plans/key-list.ts';
+import { type Listing, namedKey, namedSuccessorIn, preparedCellIn } from '../../records/plans/key-list.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { editedCopies } from '../project/named-playbook.ts';
 import type { BlockedKey } from '../status/command-tasks.ts';
@@ -173,6 +173,14 @@ function completing({ mover }: OpenMigration, { record }: SurveyedKey, { listed,
   return finding === 'lost-certificate' || finding === 'lost-public-key'
     ? { kind: 'move', playbook: mover }
     : undefined;
+}
+
+/** True for a key of a later wave that moves without a doubt. Only a plan can judge a new name or a recorded block. */
+export function movesAsSurveyed(key: SurveyedKey, ledger: Ledger): boolean {
+  const { record } = key;
+  const { blocked, cause } = objectionTo(ledger, record) ?? {};
+  const hasNewName = ledger.choicesOf(record.locator.serial).some((choices) => choices.newNameOf(namedKey(record)));
+  return hasDirectMove(key) && !hasNewName && (blocked ?? cause) === undefined;
 }
 
 const hasDirectMove = ({ route, by }: SurveyedKey): boolean =>

@@ -26,7 +26,7 @@ import { refuseSwappedDevices, requireOtherDevices } from '../devices/swapped-de
 import { ledgerIn } from '../project/read-ledger.ts';
 import type { Task } from '../status/tasks.ts';
 import { unmatchedTrustNotes } from './check/unmatched-trust.ts';
-import { chooseRoutes, type Route, type Routes, stageFor, surveyedRoutes } from './choose-route.ts';
+import { chooseRoutes, movesAsSurveyed, type Route, type Routes, stageFor, surveyedRoutes } from './choose-route.ts';
 import { cloningNotes } from './cloned-keys.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
@@ -122,6 +122,7 @@ export async function findKeyStages(
   // The first plan names the questions of all waves.
   const laterKeys = options.wave === undefined ? [] : survey.keys.filter((key) => !routes.has(key));
   const otherRoutes = surveyedRoutes(work, laterKeys, { listed, ledger });
+  for (const key of laterKeys) if (movesAsSurveyed(key, ledger)) obstacles.noteRoute(keptName(key.record.locator));
   const manifests = new Map<StageName, ListedManifest>();
   for (const name of ['data', 'deks'] as const) {
     const [path, other] = name === 'data' ? [migration.data, migration.deks] : [migration.deks, migration.data];

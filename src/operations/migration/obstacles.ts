@@ -16,8 +16,11 @@ import { isListed } from './listed-objects.ts';
 import type { OpenMigration } from './progress.ts';
 import type { Stage } from './stage.ts';
 
-/** The part of a check's result that says why `migrate` cannot bring the object now, or that it will replace it. */
-export type Obstacle = Pick<CheckResult, 'blocked' | 'cause'>;
+/** The part of a check's result that says whether and how `migrate` can bring the object now. */
+export type Obstacle = Pick<CheckResult, 'blocked' | 'cause' | 'hasRoute'>;
+
+/** Beyond this many objects, the plans of the stages do not fit into memory beside a survey or a check. */
+export const MAX_PLANNED_OBJECTS = 20_000;
 
 /** Returns undefined for an object whose route nobody has chosen now. */
 export type ObstacleOf = (object: ListedObject) => Obstacle | undefined;
@@ -66,6 +69,12 @@ export class Obstacles {
     );
   }
 
+  /** Spares the next check its plans. A check of more objects makes none, so their names need no memory. */
+  noteRoute(name: string): void {
+    if (this.#obstacles.size < MAX_PLANNED_OBJECTS)
+      this.#obstacles.set(name, { ...this.#obstacles.get(name), hasRoute: true });
+  }
+
   /** The tasks that ask for the inputs which the blocked keys lack. */
   get questions(): readonly Task[] {
     return inputTasks([...this.#questions.values()].flat());
@@ -89,6 +98,7 @@ export class Obstacles {
       else if (!this.#unplanned.delete(name) || this.#work.escrowGaps?.hasGap(name)) continue;
       const route = routeOfItem(item, STAGES[stage].playbook);
       if (route.kind === 'none') this.#obstacles.set(name, { blocked: route.reason });
+      else if (route.kind !== 'nothing' && route.question === undefined) this.noteRoute(name);
     }
   }
 
@@ -104,7 +114,7 @@ export class Obstacles {
   }
 
   readonly of: ObstacleOf = (object) => {
-    if (!isListed(object, this.#listed)) return undefined;
+    if (!isListed(object, this.#listed)) return this.#obstacles.get(nameOf(object));
     if ('key' in object) return this.ofKey(object.key.locator);
     const { from, to } = this.#work;
     if (!canCopyObjects(from, to)) return { blocked: 'only two PKCS#11 devices can exchange such an object' };

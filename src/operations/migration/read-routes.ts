@@ -7,14 +7,11 @@ import type { Caller, SessionOptions } from '../caller.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
 import { chooseRoutes, type Route } from './choose-route.ts';
 import { keyStages, objectStages, routeKeys } from './find-stages.ts';
-import type { ObstacleOf } from './obstacles.ts';
+import { MAX_PLANNED_OBJECTS, type ObstacleOf } from './obstacles.ts';
 import { type OpenMigration, openMigration } from './progress.ts';
 import { planStage } from './stage.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 import { type DeviceSurvey, surveyDevice } from './survey/survey-device.ts';
-
-/** Beyond this many objects, the plans of the stages do not fit into memory beside a survey or a check. */
-export const MAX_PLANNED_OBJECTS = 20_000;
 
 /** The other commands report the mistakes in the files of a migration. The escrow device changes no route. */
 async function withMigration<Result>(

@@ -58,6 +58,7 @@ export interface Objection {
   readonly lost?: readonly string[] | undefined;
   readonly cause?: KeyCause | undefined;
   readonly blocked?: string | undefined;
+  readonly hasRoute?: true | undefined;
   readonly changed?: readonly string[] | undefined;
   readonly file?: string | undefined;
   readonly needsNewStatement?: true | undefined;

@@ -4,7 +4,7 @@
  */
 import type { KeyView } from './entry.ts';
 import type { Ledger } from './ledger.ts';
-import { type RecordLine, writeRecord } from './records.ts';
+import { type RecordLine, writeLastingLines } from './records.ts';
 
 /** Call it before a check of the device with this serial number. */
 export async function keepFoundCopies(home: string, ledger: Ledger, serial: string): Promise<void> {
@@ -20,13 +20,6 @@ export async function keepFoundCopies(home: string, ledger: Ledger, serial: stri
         lines.push({ key, isCertified: false, result: { finding: 'same', reason: 'a check has compared it', copy } });
   }
   if (lines.length === 0) return;
-  // The record is a refusal, because all of those are kept. It names no other device, so it denies no copy.
-  const head = {
-    kind: 'refusal',
-    ...ledger.positions.next(),
-    device: check.device,
-    others: [],
-    salt: check.by.salt,
-  } as const;
-  await writeRecord(home, { ...head, isComplete: false, total: lines.length }, lines, 'found-copies');
+  const head = { ...ledger.positions.next(), device: check.device, salt: check.by.salt };
+  await writeLastingLines(home, head, lines, 'found-copies');
 }

@@ -10,7 +10,7 @@ import { type Moment, prevailing } from '../order/moment.ts';
 import { type KeyEntry, viewOf } from './entry.ts';
 import type { Dated, NamedDevice } from './facts.ts';
 import type { Ledger } from './ledger.ts';
-import { type RecordLine, writeRecord } from './records.ts';
+import { type RecordLine, writeLastingLines } from './records.ts';
 
 /** Returns undefined for other keys, and for a key that has no use with which it could prove itself. */
 function proofBy(key: KeyRecord, salt: string): PairProof | undefined {
@@ -53,7 +53,7 @@ interface Occasion extends Moment {
 /** For keys that have proven themselves in a step that is blocked, so that the vendor's tool can switch them off. */
 export async function recordPairProofs(occasion: Occasion, keys: readonly KeyRecord[]): Promise<void> {
   const lines = keys.map((key) => ({ key: viewOf(key), isCertified: false, pairProof: proofBy(key, occasion.salt) }));
-  await write(occasion, lines);
+  await writeLastingLines(occasion.home, occasion, lines, 'pair-proofs');
 }
 
 /** Ends the proofs of keys that a check has found to be other keys. The next check would forget that finding. */
@@ -68,25 +68,5 @@ export async function recordRefutedProofs(
     if (!line.key.uses.includes('sign') && !line.key.uses.includes('derive')) return [];
     return ledger.find(line.key)?.pairProof === undefined ? [] : { key: line.key, isCertified: false, pairProof: null };
   });
-  await write(occasion, lines);
-}
-
-/** The record is a refusal, because all of those are kept. It names no other device, so it denies no copy. */
-async function write(
-  { home, device: { name, adapter, serial }, at, position, salt }: Occasion,
-  lines: readonly RecordLine[],
-): Promise<void> {
-  if (lines.length === 0) return;
-  const device = { name, adapter, serial };
-  const head = {
-    kind: 'refusal',
-    at,
-    position,
-    device,
-    others: [],
-    salt,
-    isComplete: false,
-    total: lines.length,
-  } as const;
-  await writeRecord(home, head, lines, 'pair-proofs');
+  await writeLastingLines(occasion.home, occasion, lines, 'pair-proofs');
 }

@@ -106,6 +106,8 @@ export interface CheckResult {
   readonly unshared?: Locator | undefined;
   /** The reason for which the last plan of `migrate` has found no route for the key. */
   readonly blocked?: string | undefined;
+  /** True if a plan has found a route for it. That holds while the migration and its devices stay the same. */
+  readonly hasRoute?: true | undefined;
   /** The path of a listed file that needs the key. */
   readonly file?: string;
   /** For a key whose successor or copy cannot read its data: the statement that no other data needs it. */
@@ -160,6 +162,18 @@ export async function writeRecord(
     { format: FORMAT, ...head, hasCauses: true },
     lines,
   );
+}
+
+/** Keeps facts about single keys for good. The record is a refusal that names no other device, so it denies no copy. */
+export async function writeLastingLines(
+  home: string,
+  { device: { name, adapter, serial }, at, position, salt }: Pick<RecordHead, 'device' | 'at' | 'position' | 'salt'>,
+  lines: readonly RecordLine[],
+  part: string,
+): Promise<void> {
+  if (lines.length === 0) return;
+  const head = { kind: 'refusal', at, position, device: { name, adapter, serial }, others: [], salt } as const;
+  await writeRecord(home, { ...head, isComplete: false, total: lines.length }, lines, part);
 }
 
 export const ledgerPath = (home: string, kind: KindIn<'ledger'>, subject: string): string =>

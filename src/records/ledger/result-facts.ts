@@ -116,12 +116,12 @@ function noteUntriedFile({ ledger, entry, result: { finding, reason, file }, fac
 
 function noteObjection(checked: CheckedKey): void {
   const { entry, result, fact } = checked;
-  const { finding, reason, cause, lost, changed, blocked, file, needsNewStatement } = result;
+  const { finding, reason, cause, lost, changed, blocked, hasRoute, file, needsNewStatement } = result;
   // The ledger itself knows whether a statement is still missing.
   const isWaiting = lacksStatement(cause) || finding === 'open-trust' || finding === 'other-format';
   const isObjecting = !isDoneSince(checked) && !isCleared(result) && !isWaiting;
   entry.objection = isObjecting
-    ? { ...fact, finding, reason, cause, lost, changed, blocked, file, needsNewStatement }
+    ? { ...fact, finding, reason, cause, lost, changed, blocked, hasRoute, file, needsNewStatement }
     : undefined;
 }
 

@@ -7,7 +7,7 @@ import { type Moment, momentOf } from '../order/moment.ts';
 import { isOff, type KeyView, viewOf } from './entry.ts';
 import type { Ledger } from './ledger.ts';
 import type { Sighting } from './project.ts';
-import { writeRecord } from './records.ts';
+import { writeLastingLines } from './records.ts';
 
 export const hasPassedStep2 = (ledger: Ledger, key: KeyRecord | KeyView): boolean =>
   isOff(ledger.find(key)?.decryption);
@@ -20,24 +20,9 @@ export function workingAgainNote(device: string, keys: readonly (KeyRecord | Key
   return `Somebody has switched on ${which} on ${device} again, so the waiting time no longer counts. Find out who needs such a key, and then repeat the retirement. Step 2 starts a new waiting time.`;
 }
 
-/** The record is a refusal. It names no other device, so it denies no copy. */
-export async function recordWorking(
-  home: string,
-  { device: { name, adapter, serial }, keys, at, position }: Sighting,
-): Promise<void> {
-  const device = { name, adapter, serial };
+export async function recordWorking(home: string, { keys, ...sighting }: Sighting): Promise<void> {
   const lines = keys.map((key) => ({ key: viewOf(key), isCertified: false }));
-  const head = {
-    kind: 'refusal',
-    at,
-    position,
-    device,
-    others: [],
-    salt: '',
-    isComplete: false,
-    total: lines.length,
-  } as const;
-  await writeRecord(home, head, lines, JSON.stringify(keys[0]?.locator));
+  await writeLastingLines(home, { ...sighting, salt: '' }, lines, JSON.stringify(keys[0]?.locator));
 }
 
 /** Returns the field with which the line of a record keeps the sighting of a retired key with a use. */
