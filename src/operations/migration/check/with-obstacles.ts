@@ -1,7 +1,7 @@
 /** The gate sees only that an object has no copy. This file adds to such a result whether `migrate` can bring it. */
 
 import { isAsLastSeen, isOnItsWay, objectionTo } from '../../../gate/assessment/recorded.ts';
-import { isCleared } from '../../../records/ledger/findings.ts';
+import { type Finding, isCleared } from '../../../records/ledger/findings.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
@@ -16,11 +16,12 @@ interface Options extends SessionOptions {
   readonly file: string | undefined;
 }
 
-const isOnlyHere = ({ result }: CheckedObject): boolean => result.finding === 'only-here' && !isCleared(result);
+/** A second name of a material needs a copy of its own. */
+const needsCopy = (finding: Finding | undefined): boolean => finding === 'only-here' || finding === 'lost-name';
 
 /** Changes the results in place, because `explained` knows the objects by their identity. */
 export async function withObstacles(caller: Caller, checked: CheckedDevice, options: Options): Promise<CheckedDevice> {
-  const open = checked.objects.filter(isOnlyHere);
+  const open = checked.objects.filter(({ result }) => needsCopy(result.finding) && !isCleared(result));
   const given = options.obstacleOf;
   const isInDoubt = (object: CheckedObject): boolean => needsPlan(object, checked, options.ledger);
   const obstacleOf = given === 'read' && open.some(isInDoubt) ? await read(caller, checked, options) : given;
@@ -64,7 +65,7 @@ function recorded(object: CheckedObject, { head }: CheckedDevice, ledger: Ledger
     'key' in object
       ? objectionTo(ledger, object.key)
       : ledger.objects.get(objectName(head.device.serial, object.other))?.objection;
-  if (objection?.finding !== 'only-here') return undefined;
+  if (objection === undefined || !needsCopy(objection.finding)) return undefined;
   const last = ledger.checks.get(head.device.serial);
   const isUnchanged =
     last?.edition === head.edition &&
