@@ -270,20 +270,26 @@ export class ListedData {
       if (owner.recordOf(file.path) !== null && !(await isReadByNewKey(file, this.#context))) files.push(file.path);
     if (files.length === 0) return null;
     const which = files.length === 1 ? `${files[0]} is` : `${files.length} files are (the first: ${files[0]})`;
-    const way = await this.#wayWithoutResults(files);
+    const way = await this.#wayWithoutResults(files, key.locator.serial);
     const otherwise = way === null ? '' : `; if there is none, ${way}`;
     return `${loss}, and ${which} encrypted with it; restore that key from a backup of its device${otherwise}`;
   }
 
   /** Work by hand comes first, because a conversion cannot be rolled back while its results are in place. */
-  async #wayWithoutResults(paths: readonly string[]): Promise<string | null> {
+  async #wayWithoutResults(paths: readonly string[], serial: string): Promise<string | null> {
     const { ledger, owner } = this.#context;
+    let isAnyInPlace = false;
     for (const path of paths) {
       const seen = await owner.observe(path);
+      isAnyInPlace ||= seen.inPlace !== null;
       if (!hasLostCutOver(seen, ledger)) continue;
       const way = `undo the cut-over of ${path} by hand, because this state directory has no record of it: ${wayByHand(seen)}`;
       return paths.length === 1 ? way : `${way}; do the same for each other file of that cut-over that has this key`;
     }
+    // A run can only be rolled back with the serial numbers of its plan.
+    const stranded = paths.find((path) => (ledger.files.sourceOfResult(path) ?? serial) !== serial);
+    if (stranded !== undefined && !isAnyInPlace)
+      return `delete ${stranded}.reencrypted and its .reencrypted.json by hand, because the old device had another serial number at that conversion`;
     const runs = ledger.files.writersOf(paths);
     return runs.length === 0 ? null : `take the results back with: ${rollbacksOf(runs)}`;
   }

@@ -162,6 +162,11 @@ export class ListedFiles {
     this.#resultKeys.set(path, key);
   }
 
+  /** Returns the serial number that the old device had at the newest conversion of this file. */
+  sourceOfResult(path: string): string | undefined {
+    return this.#resultKeys.get(path)?.from;
+  }
+
   noteCutOver(path: string, result: CutOver | undefined): void {
     this.#cutOvers.set(path, result);
     this.#byDigest = undefined;
