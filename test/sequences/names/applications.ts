@@ -91,6 +91,10 @@ function withGivenName(world: World, old: OldKey): readonly string[] {
     .map(() => `The application of ${inWords(old)} keeps the name ${givenName.label}, and finds another key.`);
 }
 
+/** An alias that somebody has deleted finds no wrong key, and the row still has the ARN. The manual allows that. */
+const isDeletedAlias = ({ alias }: MappingRow, keys: readonly NamedKey[]): boolean =>
+  alias !== '' && !keys.some(({ aliases = [] }) => aliases.includes(alias));
+
 function withMapping(world: World, old: OldKey, mapping: readonly MappingRow[]): readonly string[] {
   const rows = rowsOf(old, mapping);
   // The mapping lists the work of runs, and the state directory may have lost the run that has brought this key.
@@ -106,6 +110,7 @@ function withMapping(world: World, old: OldKey, mapping: readonly MappingRow[]):
     .filter(({ isAmbiguous }) => !others.some((other) => isAmbiguous?.(old, other)));
   const failures = rows.flatMap((row) =>
     ways.flatMap(({ name, finds }) => {
+      if (name === 'alias' && isDeletedAlias(row, keys)) return [];
       const failure = whyUseless(
         world,
         old,
@@ -129,6 +134,9 @@ function byPublicLabel(
   const { publicLabel } = old;
   if (publicLabel === undefined || world.searchesById) return null;
   if (world.oldKeys.some((other) => other !== old && other.publicLabel === publicLabel)) return null;
+  // Without the listing that has shown both, a second name looks like the deleted key under a new name.
+  const isLookalike = ({ material, isDeleted }: OldKey): boolean => isDeleted && material === old.material;
+  if (world.facts.hasForgotten && world.facts.oldKeys.some(isLookalike)) return null;
   const row = mapping.findLast((each) => each.class === 'public' && each.label === publicLabel);
   // A name in the column new-label is for both halves.
   const listed = old.keepsPublicLabel ? '' : world.rowOf(old)?.newLabel;

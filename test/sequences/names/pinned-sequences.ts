@@ -110,6 +110,22 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
   pin('a run sets a deleted alias again', 'kms', 1, 'relabel target ec'),
   pin('an alias is moved to a foreign key', 'kms', 1, 'foreign-label target aes'),
   pin('a KMS key loses its tags', 'kms', 1, 'untag target aes'),
+  pin(
+    'the copy of a second name is blocked',
+    'copies',
+    2,
+    'second-name source ec',
+    'check',
+    'delete source ec',
+    'foreign-public-label target ec',
+  ),
+  pin(
+    'the successor for a file is lost, and the old HSM is restored',
+    'successors',
+    3,
+    'regenerate target fixed-aes',
+    'restore source fixed-aes',
+  ),
   pin('an AES key gets a second name after the loss of the state', 'kms', 1, 'revert', 'second-name source aes'),
   pin(
     'a later plan finds a relabelled key in KMS',

@@ -45,6 +45,7 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
+  [/delete (\/\S+) and its \.reencrypted\.json by hand/, discardResult],
   [/under "trust"|statement about trust/, stateTrust],
   [/in other words|[Tt]ake step 2 again|write a new statement into the input "unused"/, stateAgain],
   [/column "?elsewhere|input "?elsewhere|statement "elsewhere"/, stateElsewhere],
@@ -187,6 +188,11 @@ function correctManifest({ world }: Scene): string | null {
 function discard(_scene: Scene, [, path = '']: RegExpExecArray): string {
   rmSync(path, { force: true });
   return `discard ${path}`;
+}
+
+function discardResult(scene: Scene, match: RegExpExecArray): string {
+  rmSync(`${match[1]}.json`, { force: true });
+  return discard(scene, match);
 }
 
 function stateTrust(scene: Scene): string | null {
