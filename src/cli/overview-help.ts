@@ -48,7 +48,7 @@ approval-request, approve, overview, runs, verify, report, rehearse, runbook, co
 Options of every command: ${OPTIONS.join('  ')}
 Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 waiting for people, \
 5 verification failed, 6 run in use, 7 device, 8 local state or output, 130 interrupted.
-keyferry help NAME explains a command, playbook, action, finding or error code.
+keyferry help NAME explains a command, playbook, action, finding or error code, and words such as leave.
 Guides: ${fileURLToPath(new URL('../../docs', import.meta.url))}
 `;
 

@@ -1,4 +1,7 @@
-/** `keyferry help NAME` for the shipped playbooks, the actions and the findings. Commander explains the commands. */
+/**
+ * `keyferry help NAME` for the shipped playbooks, the actions, the findings and the words that people write. Commander
+ * explains the commands.
+ */
 import { fileURLToPath } from 'node:url';
 import type { ActionSpec } from '../../device/action-spec.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../../device/built-in/built-ins.ts';
@@ -6,6 +9,7 @@ import { loadFileJob } from '../../operations/project/file-job.ts';
 import { readPlaybook } from '../../operations/project/named-playbook.ts';
 import { packagedFile, packagedPlaybook, packagedPlaybooks } from '../../operations/project/package-files.ts';
 import { loadAdapters } from '../../operations/project/registry.ts';
+import { WORD_HELP, type WordHelp, wordHelp } from '../../operations/status/word-help.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -44,8 +48,16 @@ export async function help({ io }: Shell, name: string, commands: readonly strin
   if (playbooks.includes(stem))
     parts.unshift(playbookLines(screen, await readPlaybook(fileURLToPath(packagedPlaybook(`${stem}.yaml`)))));
   parts.push(...FINDING_NAMES.filter((finding) => finding === name).map((finding) => findingLines(screen, finding)));
+  const word = wordHelp(name);
+  if (word !== undefined) parts.unshift(wordLines(screen, name, word));
   if (parts.length > 0) return await resultLines(screen, parts.flatMap((lines) => ['', ...lines]).slice(1));
-  const similar = nearest(name, [...commands, ...playbooks, ...actions.map((action) => action.name), ...FINDING_NAMES]);
+  const similar = nearest(name, [
+    ...commands,
+    ...playbooks,
+    ...actions.map((action) => action.name),
+    ...FINDING_NAMES,
+    ...Object.keys(WORD_HELP),
+  ]);
   throw new KeyferryError(
     'usage',
     `Unknown command '${name}', and no playbook, action, finding or error has this name`,
@@ -98,6 +110,17 @@ function actionLines(screen: Screen, offers: readonly OfferedAction[]): readonly
       'Outputs',
       Object.entries(outputs).map(([name, { type, description }]) => [name, sentences(description, nameType(type))]),
     ),
+  ];
+}
+
+function wordLines(screen: Screen, name: string, { is, text, example, page }: WordHelp): readonly string[] {
+  return [
+    laidOut(`${screen.styles.bold(name)}, ${is}`, screen.width),
+    laidOut(text, screen.width),
+    '',
+    ...example.map((line) => `  ${line}`),
+    '',
+    `Manual: ${packagedFile(`docs/${page}`)}`,
   ];
 }
 

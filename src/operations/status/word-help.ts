@@ -1,0 +1,211 @@
+/** Explains the words that screens ask people to write into `migration.yaml` or into the list of keys. */
+
+export interface WordHelp {
+  /** Follows the word in the heading. */
+  readonly is: string;
+  readonly text: string;
+  /** Lines of `migration.yaml` that use the word. */
+  readonly example: readonly string[];
+  /** The page of the manual, below `docs`. */
+  readonly page: string;
+}
+
+const TEAMS = '2-move/teams.md';
+const CHECK = '4-check/check.md';
+const KMS = '2-move/kms.md';
+const RETIRE = '5-retire/retire.md';
+const SUCCESSORS = '3-replace/successors.md';
+const FILES = '3-replace/re-encrypt.md';
+
+const decision = (page: string, text: string, ...lines: readonly string[]): WordHelp => ({
+  is: 'a column of the list of keys, which an entry under "decisions" can fill too',
+  text,
+  example: ['decisions:', '  - keys: [orders]', ...lines.map((line) => `    ${line}`)],
+  page,
+});
+
+const selector = (text: string, line: string): WordHelp => ({
+  is: 'a column of the list of keys, by which an entry under "decisions" can select keys',
+  text,
+  example: ['decisions:', `  - ${line}`, '    allow-lost: sign, verify'],
+  page: TEAMS,
+});
+
+const field = (page: string, text: string, ...example: readonly string[]): WordHelp => ({
+  is: 'a field of migration.yaml',
+  text,
+  example,
+  page,
+});
+
+const input = (page: string, text: string, line: string): WordHelp => ({
+  is: 'an input, which applies to the whole migration',
+  text,
+  example: ['inputs:', `  ${line}`],
+  page,
+});
+
+const LEFT = ['disposition: leave', 'decided-by: Security office', 'decision-reason: the test system still needs it'];
+const DESTROYED = ['disposition: destroy', 'decided-by: Security office', 'decision-reason: a test key from 2019'];
+const TRUSTED = 'trust-statement: All verifiers have the new key, says the Web team';
+
+const APPROVAL = field(
+  TEAMS,
+  'Nothing changes on a device until "quorum" approvers of the devices file have signed. They sign one saved plan for each wave, and each step of the retirement. keyferry writes their texts into the folder to-sign, and keyferry approve takes their signatures from there.',
+  'approval: { quorum: 2 }',
+);
+
+const TRUST = decision(
+  SUCCESSORS,
+  'A successor has another public key, so a verifier that knows only the old key rejects its signatures. With this statement, a named person says why nobody needs signatures of the old key any more. The old key stays until then. The list "trust" in migration.yaml says the same, with "keys" and "statement".',
+  TRUSTED,
+);
+
+const USAGE = decision(
+  KMS,
+  'A key in AWS KMS has one usage for ever: SIGN_VERIFY, ENCRYPT_DECRYPT or KEY_AGREEMENT. Choose it for a private key that has several uses, and accept the loss of the others with allow-lost. The input "usage" chooses it for all keys.',
+  'kms-usage: SIGN_VERIFY',
+);
+
+/** The names have hyphens. Inputs are written with underscores instead. */
+export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
+  decisions: field(
+    TEAMS,
+    'Each entry answers questions about the keys that it selects by "keys", "wave" or "owner", as if you had filled in their rows in the list of keys. A statement or a disposition covers only the keys that the entry selected when keyferry first recorded it.',
+    'decisions:',
+    '  - owner: Intranet team',
+    '    elsewhere: We store no session MACs, says the Intranet team',
+  ),
+  wave: selector(
+    'A wave is a group of keys that move together, with --wave NAME. keyferry suggests the pilot first, then the numbered waves, and then the others.',
+    'wave: pilot',
+  ),
+  owner: selector(
+    'It names the team that answers for a key. With --owner NAME, report, overview and check show only the keys of that team.',
+    'owner: Intranet team',
+  ),
+  disposition: decision(
+    TEAMS,
+    'It says what becomes of a key. "move": the key is copied or blocked, and never replaced. "replace": it gets a successor, even if it is exportable. "leave": it stays on the old device. "destroy": it gets no copy, and retire destroys it with the others, after the waiting time and the signatures. Without a disposition, keyferry moves the key if it can, and replaces a non-exportable key.',
+    ...DESTROYED,
+  ),
+  'decided-by': decision(
+    TEAMS,
+    'It names the person or office that has chosen the disposition "leave" or "destroy". The evidence shows it.',
+    ...DESTROYED,
+  ),
+  'decision-reason': decision(
+    TEAMS,
+    'It says why a key has the disposition "leave" or "destroy". The evidence shows it.',
+    ...DESTROYED,
+  ),
+  leave: {
+    ...decision(
+      CHECK,
+      'The object stays on the old device. migrate and retire do not touch it, and check no longer waits for it. The field "leave" names a CSV file that says the same, with the columns label, by and reason.',
+      ...LEFT,
+    ),
+    is: 'a disposition, and a field of migration.yaml',
+  },
+  destroy: {
+    ...decision(
+      TEAMS,
+      'The key gets neither a copy nor a successor. retire takes it through all three steps, with the waiting time, and the approvers find it named in their text. A listed file that needs the key still keeps it.',
+      ...DESTROYED,
+    ),
+    is: 'a disposition',
+  },
+  elsewhere: decision(
+    CHECK,
+    'keyferry knows only the data that you have listed. With this statement, a named person says what else the old key protects, such as backups or stored MACs, and why nobody needs the key for it any more. A replaced key stays until then, and no key is destroyed without it. Under "inputs", it speaks for all keys.',
+    'elsewhere: We have no data besides the listed files, says the Archive team',
+  ),
+  trust: { ...TRUST, is: 'a field of migration.yaml, and short for the column trust-statement' },
+  'trust-statement': TRUST,
+  statement: { ...TRUST, is: 'the text of an entry under "trust"' },
+  unused: decision(
+    RETIRE,
+    'keyferry cannot switch off some keys, such as those of a YubiHSM, so no waiting time would reveal a forgotten application. With this statement, a named person says that no application uses the key any more. Step 2 of retire records it.',
+    'unused: All applications use the new device since 3 May, says the Payments team',
+  ),
+  'allow-lost': decision(
+    CHECK,
+    'It accepts that a copy or successor lacks the named uses or restrictions of the old key. The screen that asks for it names the words. The input allow_lost accepts them for all keys, and the words of both add up.',
+    'allow-lost: sign, verify',
+  ),
+  'hmac-hash': decision(
+    KMS,
+    'An HMAC key in AWS KMS works with one hash for ever. Name the hash that the applications use: sha224, sha256, sha384 or sha512. The input hmac_hash names it for all keys.',
+    'hmac-hash: sha256',
+  ),
+  'kms-usage': USAGE,
+  usage: { ...USAGE, is: 'an input, which answers the column kms-usage for all keys' },
+  subject: decision(
+    SUCCESSORS,
+    'It is the name in the certificate signing request (CSR) of a new key pair whose old key has no certificate. {label} stands for the label of the key. Under "inputs", it applies to all such keys.',
+    'subject: "CN={label}, O=Example, C=CH"',
+  ),
+  approval: APPROVAL,
+  quorum: { ...APPROVAL, is: 'the number of approvers under "approval"' },
+  escrow: field(
+    KMS,
+    'It names a second HSM of the devices file, which keeps an exportable copy of each key that moves. AWS KMS never gives imported material back, and can need it again.',
+    'escrow: spare',
+  ),
+  data: field(
+    FILES,
+    'It names a manifest of the files that are encrypted under keys that cannot move. migrate re-encrypts them for the successors.',
+    'data: data/files.csv',
+  ),
+  deks: field(
+    FILES,
+    'It names a manifest of the data keys (DEKs) that are encrypted under old keys. migrate rewraps them for the new device.',
+    'deks: deks.csv',
+  ),
+  inputs: field(
+    '8-reference/migration-file.md',
+    'It has the settings that apply to all keys of the migration. A decision about a key takes precedence.',
+    'inputs:',
+    '  extractable: true',
+  ),
+  'without-switch-off': field(
+    RETIRE,
+    'It lets retire destroy keys that keyferry cannot switch off first. Such keys work until they are destroyed, so step 2 needs the statement "unused".',
+    'without-switch-off: true',
+  ),
+  'allow-changed': input(
+    SUCCESSORS,
+    'It accepts the named differences between a new certificate and its request. The screen that asks for it names the words.',
+    'allow_changed: names',
+  ),
+  'also-extractable': input(
+    SUCCESSORS,
+    'It gives a successor to each exportable key that the new device cannot take. The disposition "replace" does that for single keys.',
+    'also_extractable: true',
+  ),
+  type: input(
+    SUCCESSORS,
+    'It chooses the type of the successors of secret keys, if the new device lacks the old type.',
+    'type: aes-256',
+  ),
+  domains: input(
+    '2-move/yubihsm.md',
+    'It names the domains of new keys on a YubiHSM. Every application in these domains can use the keys, and nobody can change that later.',
+    'domains: "1,3"',
+  ),
+  'without-csr': input(
+    SUCCESSORS,
+    'A new key pair whose old key has no certificate then gets no CSR, and so needs no subject.',
+    'without_csr: true',
+  ),
+  'without-certificates': input(
+    '2-move/mechanisms.md',
+    'Keys then move without their certificates, for a device that cannot store them. migrate keeps the certificates as files.',
+    'without_certificates: true',
+  ),
+};
+
+export function wordHelp(word: string): WordHelp | undefined {
+  const name = word.toLowerCase().replaceAll('_', '-');
+  return Object.hasOwn(WORD_HELP, name) ? WORD_HELP[name] : undefined;
+}
