@@ -34,15 +34,19 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .action(loading(shell, async () => (await import('./commands/approval-request.ts')).approvalRequest));
   program
     .command('approve')
-    .summary('submit the signature of an approver')
+    .summary('submit the signatures of approvers')
     .description(
-      "Checks a signature of the file from approval-request with the approver's public key in the devices file, which must be the key " +
-        'that the plan names, and records the signature. With enough signatures the run continues: with resume, or by itself if it waits.',
+      'A command that stops for signatures writes the texts into a new folder below to-sign. approve takes all signatures from that folder, and ' +
+        "checks each with the approver's public key in the devices file, which must be the key that the plan names.\n" +
+        'While signatures are missing, it writes their texts again, and exits with code 4. If it refuses one, it still records the others, and exits with code 2.',
     )
     .argument('[RUN]', RUN_OR_PLAN)
-    .requiredOption('--as <NAME>', 'name of the approver in the devices file')
-    .requiredOption('--signature <FILE>', 'the signature, as openssl wrote it or in base64')
-    .addHelpText(...example(`keyferry approve ${RUN} --as alice --signature alice.sig`))
+    .option('--as <NAME>', 'take only the signature of this approver of the devices file')
+    .option(
+      '--signature <FILE>',
+      'with --as: the signature, as openssl wrote it or in base64. Without --as: another folder',
+    )
+    .addHelpText(...example('keyferry approve friday.plan', `keyferry approve ${RUN} --as alice --signature alice.sig`))
     .action(loading(shell, async () => (await import('./commands/approve.ts')).approve));
   const evidence = program
     .command('evidence')

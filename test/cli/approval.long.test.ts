@@ -118,7 +118,7 @@ describe('a migration that needs approvals from two of three people', () => {
     expect(shown.stdout).toMatch(
       /Waits for approval of step wrapper \(classic\.import-public-key\) until .* UTC: 0 of 2 \(nobody yet\)/,
     );
-    expect(shown.stdout).toContain('keyferry approval-request latest');
+    expect(shown.stdout).toContain('keyferry approve latest');
 
     const asked = await fixture.keyferry('approval-request', fixture.run(), '--out', 'to-sign');
     expect(asked.code).toBe(0);

@@ -73,7 +73,7 @@ class Newcomer {
       if (creation !== undefined) execFileSync('openssl', creation.split(' '), { cwd: this.fixture.dir });
       await act(screen);
       // The approvers have signed by now.
-      if (next.startsWith('approval-request')) next = /have signed, go on with: keyferry (.*)/.exec(screen)?.[1] ?? '';
+      if (next.startsWith('approve')) next = /have signed, go on with: keyferry (.*)/.exec(screen)?.[1] ?? '';
     }
     await this.expectAgreement(next, ['survey', 'plan']);
     expect(await this.type('check')).toMatch(/^\w+ can go: /);

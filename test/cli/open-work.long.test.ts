@@ -50,7 +50,7 @@ test('the plan of a pilot names what the later waves will ask for, and its file 
   fixture.describe('keys: keys.csv\napproval: { quorum: 2 }');
   const plan = await fixture.json<MigrationDocument>(0, 'migrate', '--wave', 'pilot', '--out', 'pilot.plan');
   expect(kindsOf(plan)).toEqual(['signatures', 'certificates', 'data', 'trust', 'destruction']);
-  expect(plan.next).toBe('keyferry approval-request pilot.plan');
+  expect(plan.next).toBe('keyferry approve pilot.plan');
   const shown = await screenOf(fixture, 'plan', 'show', 'pilot.plan');
   const page = await screenOf(fixture, 'plan', 'show', 'pilot.plan', '--format', 'html');
   for (const { text } of plan.openWork ?? [])

@@ -109,7 +109,7 @@ test('a rotation during the waiting time needs no rollback of the retirement', a
   for (const step of [1, 2]) await fixture.retire(0, step);
   for (const step of [rewrap, raiseMinimum]) await step(fixture);
   await adopt(fixture);
-  expect(await screenOf(fixture, 'retire', '--step', '3', '--skip-wait', '--yes')).toContain('approval-request');
+  expect(await screenOf(fixture, 'retire', '--step', '3', '--skip-wait', '--yes')).toContain('Next: keyferry approve');
   await fixture.sign();
   await fixture.retire(0, 3, '--skip-wait');
   expect(await fixture.labels('source')).toEqual([]);

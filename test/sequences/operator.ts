@@ -82,7 +82,7 @@ export class Operator {
   async type(home: Home, args: readonly string[], { isApproved = true } = {}): Promise<Said> {
     const { fixture } = this.#referee;
     const [command = '', subject = ''] = args;
-    if (command === 'approval-request') return await this.#approve(home, subject);
+    if (command === 'approve') return await this.#approve(home, subject);
     if (subject === 'store-certificates') certify(fixture, 'target');
     const said = await this.#accepting(home, ASKING.includes(command) ? [...args, '--yes'] : args);
     // For migrate, this exit code also stands for other work that people must do.

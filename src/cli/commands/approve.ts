@@ -1,45 +1,151 @@
-/** The command `approve`: hands in the signature of an approver, for a run or for the plan of a migration. */
+/**
+ * The command `approve`: hands in signatures, for a run or for the plan of a migration. It takes the signature of one
+ * approver, or all signatures in the folder of a round.
+ */
 
-import { signPlan } from '../../operations/migration/plan-signatures.ts';
+import { statSync } from 'node:fs';
+import { approvalOf, signPlan } from '../../operations/migration/plan-signatures.ts';
+import {
+  roundOf,
+  type Subject,
+  signatureFile,
+  takeSignatures,
+  textFile,
+  writeTexts,
+} from '../../operations/migration/signing-round.ts';
 import { findRun } from '../../operations/project/find-run.ts';
 import { planToSign } from '../../operations/project/plan-to-sign.ts';
-import { approveRun, submissionOf } from '../../operations/runs/approve-run.ts';
+import { recordOf } from '../../operations/project/read-run.ts';
+import { approveRun, planOfOpenRun, submissionOf } from '../../operations/runs/approve-run.ts';
+import { withoutLeftApprovers } from '../../operations/runs/present-approvers.ts';
+import { approveCommand } from '../../operations/status/next-command.ts';
 import { nextArguments } from '../../operations/status/standing.ts';
 import { namedMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import { isRetiring } from '../../playbook/stages.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { MAX_SIGNATURE_BYTES } from '../../primitives/keys/signing-key.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
+import { currentApprovals } from '../../records/approvals/state.ts';
 import { migrationOf, type PlanHead, stageOf } from '../../records/plans/model.ts';
 import type { CommonOptions, Shell } from '../shell.ts';
-import { createScreen } from '../terminal/screen.ts';
-import { ApprovalView } from '../views/approval-view.ts';
+import { escapeControls } from '../terminal/display-width.ts';
+import { createScreen, type Screen } from '../terminal/screen.ts';
+import { ApprovalView, approvalLine } from '../views/approval-view.ts';
+import { failureJson, failureText } from '../views/failure-view.ts';
 import { findStanding } from '../views/next-view.ts';
+import { showRound } from '../views/round-view.ts';
 
 export interface ApproveOptions {
-  readonly as: string;
-  readonly signature: string;
+  readonly as?: string;
+  /** With `as`, it is a file. Without `as`, it is a folder that takes the place of the folder of the round. */
+  readonly signature?: string;
 }
+
+const WAITING = 4;
+
+const isFolder = (path: string | undefined): boolean =>
+  path !== undefined && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
 export async function approve(
   shell: Shell,
   given: string | undefined,
   options: CommonOptions & ApproveOptions,
 ): Promise<number> {
-  const { home, devices, as, signature } = options;
+  const namesFolder = options.signature === undefined && isFolder(given);
+  const { as } = options;
+  const signature = namesFolder ? given : options.signature;
+  const isForOne = signature !== undefined && !isFolder(signature);
+  if (isForOne !== (as !== undefined))
+    throw new KeyferryError('usage', 'A single signature needs both --as NAME and --signature FILE.', {
+      hint: 'To take all signatures from the folder of the round, leave out both options.',
+    });
+  const name = (namesFolder ? undefined : given) ?? (await planToSign(shell, options));
+  const plan = await namedMigrationPlan(name);
+  const subject: Subject =
+    name !== undefined && plan !== null ? { path: name, plan } : { run: await findRun(options.home, name) };
+  const screen = createScreen(shell.io);
+  if (as === undefined || signature === undefined) return await approveRound(screen, subject, signature, options);
+
   const read = () =>
-    submissionOf(devices, as, readNamedFile(signature, 'The signature', MAX_SIGNATURE_BYTES), signature);
-  const view = new ApprovalView(createScreen(shell.io), options.json);
-  const name = given ?? (await planToSign(shell, options));
-  const saved = await namedMigrationPlan(name);
-  if (name !== undefined && saved !== null) {
-    await view.takenForPlan(as, await signPlan(saved, (await read()).submission, options), name, saved.head);
+    submissionOf(options.devices, as, readNamedFile(signature, 'The signature', MAX_SIGNATURE_BYTES), signature);
+  const view = new ApprovalView(screen, options.json);
+  if ('run' in subject) {
+    const { run } = subject;
+    const { plan, record, isOwned } = await approveRun(options.home, run, read);
+    if (record === null) await view.handedOver(as, run);
+    else await view.taken(as, record, { plan, run, isOwned, next: await continuation(run, plan, options) });
+  } else {
+    const request = await signPlan(subject.plan, (await read()).submission, options);
+    await view.takenForPlan(as, request, subject.path, subject.plan.head);
+  }
+  return 0;
+}
+
+/** Exits with 0 only if no signature is missing any more, also if an earlier call has recorded them. */
+async function approveRound(
+  screen: Screen,
+  subject: Subject,
+  folder: string | undefined,
+  options: CommonOptions,
+): Promise<number> {
+  if ('run' in subject) await planOfOpenRun(options.home, subject.run);
+  const findRound = async () =>
+    'plan' in subject && (await approvalOf(subject.plan, options)) ? null : await roundOf(subject, options);
+  const before = await findRound();
+  const taken = before && (await takeSignatures(subject, { round: before, folder: folder ?? before.folder }, options));
+  const { recorded = [], refusals = [], strayFiles = [] } = taken ?? {};
+  for (const error of refusals)
+    await screen.note(options.json ? failureJson(error) : failureText(error, screen.noteStyles));
+  if (!options.json && recorded.length > 0)
+    await screen.result(`${screen.styles.green('Recorded:')} ${escapeControls(recorded.join(', '))}`);
+
+  const round = await findRound();
+  if (round === null) {
+    await showApproved(screen, subject, recorded, options);
     return 0;
   }
-  const run = await findRun(home, name);
-  const { plan, record, isOwned } = await approveRun(home, run, read);
-  if (record === null) await view.handedOver(as, run);
-  else await view.taken(as, record, { plan, run, isOwned, next: await continuation(run, plan, options) });
-  return 0;
+  await writeTexts(round);
+  if (options.json) {
+    const requests = round.texts.map((text) => ({
+      approver: text.approver,
+      file: textFile(round, text),
+      signature: signatureFile(round, text),
+    }));
+    await screen.json({ state: 'waiting', recorded, folder: round.folder, requests });
+  } else {
+    for (const file of strayFiles)
+      await screen.note(
+        escapeControls(`${file} was not used, because its name fits no text that is still to be signed.`),
+      );
+    await showRound(screen, round);
+    await screen.next(escapeControls(approveCommand(subject)));
+  }
+  return refusals[0]?.exitCode ?? WAITING;
+}
+
+async function showApproved(
+  screen: Screen,
+  subject: Subject,
+  recorded: readonly string[],
+  options: CommonOptions,
+): Promise<void> {
+  const view = new ApprovalView(screen, options.json);
+  if ('plan' in subject) {
+    const request = await approvalOf(subject.plan, options);
+    if (options.json) await screen.json({ recorded, ...request });
+    else if (request !== undefined) await view.afterPlanSignature(request, subject.path, subject.plan.head);
+    return;
+  }
+  const { run } = subject;
+  const { plan, approvals, isOwned } = await withoutLeftApprovers(await recordOf(options.home, run), options);
+  const record = currentApprovals(approvals).at(-1);
+  if (record === undefined)
+    throw new KeyferryError('approval-refused', `Run ${run} does not wait for an approval now.`, {
+      hint: `See what it does: keyferry status ${run}`,
+    });
+  if (options.json) return await screen.json({ state: 'approved', recorded, run });
+  await screen.result(approvalLine(record, plan, screen.styles));
+  await view.afterSignature(record, { plan, run, isOwned, next: await continuation(run, plan, options) });
 }
 
 /**

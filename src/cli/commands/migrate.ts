@@ -14,7 +14,7 @@ import { agrees, canAsk, confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { followingStage, requireNoSignal } from '../views/follow-run.ts';
 import { type MigrationViewOptions, showMigrationPlan, showMigrationResult } from '../views/migration-view.ts';
-import { showNext } from '../views/next-view.ts';
+import { showNext, showRoundAndNext } from '../views/next-view.ts';
 
 export type Options = CommonOptions & MigrationViewOptions & { readonly yes: boolean };
 
@@ -48,9 +48,13 @@ export async function attended(
     await screen.json(withCarried(document, options.carried));
     return result;
   }
-  if ('dryRun' in options && options.dryRun === true) await showMigrationPlan(screen, document, options);
-  else await showMigrationResult(screen, document, shownPlan, options);
-  await showNext(screen, result.standing, options);
+  if ('dryRun' in options && options.dryRun === true) {
+    await showMigrationPlan(screen, document, options);
+    await showNext(screen, result.standing, options);
+  } else {
+    await showMigrationResult(screen, document, shownPlan, options);
+    await showRoundAndNext(screen, result.standing, options);
+  }
   return result;
 }
 

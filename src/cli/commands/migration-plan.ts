@@ -16,7 +16,7 @@ import { createScreen, type Screen } from '../terminal/screen.ts';
 import { followingStage } from '../views/follow-run.ts';
 import { LABEL, REASON_COLUMN, showTable } from '../views/item-table.ts';
 import { showMigrationPlan } from '../views/migration-view.ts';
-import { showNext } from '../views/next-view.ts';
+import { showNext, showRoundAndNext } from '../views/next-view.ts';
 import type { PlanOptions } from './plan-options.ts';
 
 type ShowOptions = CommonOptions & Partial<Pick<PlanOptions, 'html' | 'format' | 'out' | 'items'>>;
@@ -34,7 +34,7 @@ export async function planMigration(shell: Shell, options: ShowOptions & Migrate
   if (out !== undefined) await screen.note(`Plan written to ${out}`);
   else if (options.html !== undefined)
     await screen.note('The plan itself was not saved. To run what people sign, add --out FILE.');
-  await showNext(screen, standing, options);
+  await (out === undefined ? showNext : showRoundAndNext)(screen, standing, options);
   return exitCode;
 }
 

@@ -31,6 +31,15 @@ export interface WrittenStatement extends StatementFile {
   readonly record: ApprovalRecord;
 }
 
+interface SignedRun {
+  readonly plan: PlanHead;
+  readonly run: string;
+  /** True if a process is waiting for this approval. That process continues without a resume. */
+  readonly isOwned: boolean;
+  /** The command that continues the run otherwise. */
+  readonly next: string;
+}
+
 export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: Styles): string {
   const { request, approvers, state } = record;
   const step = escapeControls(`${request.step} (${actionOf(request.step, plan)})`);
@@ -95,6 +104,10 @@ export class ApprovalView {
     await this.#screen.result(
       `${this.#screen.styles.green('Recorded:')} ${escapeControls(approver)} approves the plan.`,
     );
+    await this.afterPlanSignature(request, path, head);
+  }
+
+  async afterPlanSignature(request: PlanApprovalDocument, path: string, head: MigrationPlanHead): Promise<void> {
     await this.#screen.result(this.#planLine(request));
     if (request.state === 'approved') await this.#screen.next(runOfPlan(path, head));
     else if (request.state === 'waiting') await this.#nextSignature(quotedPath(path), request.mayStillSign);
@@ -128,15 +141,7 @@ export class ApprovalView {
     await this.#nextSignature(subject, [first.approver]);
   }
 
-  /**
-   * `isOwned` is true if a process is waiting for this approval. That process continues without a resume. `next` is the
-   * command that continues the run otherwise.
-   */
-  async taken(
-    approver: string,
-    record: ApprovalRecord,
-    to: { plan: PlanHead; run: string; isOwned: boolean; next: string },
-  ): Promise<void> {
+  async taken(approver: string, record: ApprovalRecord, to: SignedRun): Promise<void> {
     if (this.#isJson) {
       await this.#screen.json({ run: to.run, approver, ...approvalJson(record, to.plan) });
       return;
@@ -146,8 +151,13 @@ export class ApprovalView {
     await this.#screen.result(
       `${styles.green('Recorded:')} ${escapeControls(approver)} approves step ${escapeControls(request.step)}, ${Math.min(approvers.length, request.quorum)} of ${request.quorum}.`,
     );
+    if (isUnsigned(record) || restartAdvice([record], to.plan) !== null)
+      await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);
+    await this.afterSignature(record, to);
+  }
+
+  async afterSignature(record: ApprovalRecord, to: SignedRun): Promise<void> {
     const advice = restartAdvice([record], to.plan);
-    if (isUnsigned(record) || advice !== null) await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);
     if (advice !== null) {
       await this.#screen.result(advice);
       await this.#screen.next(`cancel ${to.run}`);

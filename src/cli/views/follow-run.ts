@@ -6,7 +6,7 @@
 import { shortName } from '../../operations/project/find-run.ts';
 import { type ContinueOptions, continueRun } from '../../operations/runs/continue-run.ts';
 import type { Follow } from '../../operations/runs/start-run.ts';
-import { isOver } from '../../operations/status/run-record.ts';
+import { isOver, waitsForApprovers } from '../../operations/status/run-record.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { migrationOf } from '../../records/plans/model.ts';
 import type { RunHandle, RunObserver, RunResult } from '../../workflows/engine.ts';
@@ -61,8 +61,16 @@ const followingUntil =
     return result;
   };
 
-export const following = (shell: Shell, options: RunPlace): Follow =>
+async function showWaitingRun(screen: Screen, result: RunResult, options: CommonOptions): Promise<void> {
+  const error = new KeyferryError('approval-waiting', result.error?.message ?? '');
+  await showFinishedRun(screen, { ...result, error }, { json: false, isStage: true });
+  await (await import('./round-view.ts')).beginRound(screen, { run: result.run }, options);
+  await screen.next(`approve ${await shortName(options.home, result.run)}`);
+}
+
+export const following = (shell: Shell, options: CommonOptions): Follow =>
   followingUntil(shell, options, async (screen, result) => {
+    if (!options.json && waitsForApprovers(result)) return await showWaitingRun(screen, result, options);
     const isOfMigration =
       !options.json && result.exitCode === 0 && result.state === 'done' && result.plan.migration !== undefined;
     const standing = isOfMigration

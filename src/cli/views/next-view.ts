@@ -96,6 +96,13 @@ function placeOf({ file, afterLine, replacedLines, isAtEnd, lines }: MigrationEd
   return `${start}${spaces}, ${hasChoice ? 'fill it in, and uncomment what you choose' : 'and fill it in'}:`;
 }
 
+/** For a command that may have stopped for signatures. The commands that only read write no texts. */
+export async function showRoundAndNext(screen: Screen, standing: Standing, options: SessionOptions): Promise<void> {
+  const { toSign } = standing.next;
+  if (toSign !== undefined) await (await import('./round-view.ts')).beginRound(screen, toSign, options);
+  await showNext(screen, standing, options);
+}
+
 export async function showNext(screen: Screen, standing: Standing, { folder }: Pick<Options, 'folder'>): Promise<void> {
   const command = nextArguments(standing, folder);
   if (command === null) return;

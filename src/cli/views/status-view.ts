@@ -213,7 +213,7 @@ function nextCommand(
 ): string | null {
   const { state } = record;
   if (!isOver(state)) {
-    if (approvals.some((approval) => isUnsigned(approval))) return `approval-request ${run}`;
+    if (approvals.some((approval) => isUnsigned(approval))) return `approve ${run}`;
     return record.isOwned || record.isOutdated ? `status ${run} --watch` : `resume ${run}`;
   }
   if (retryable(record) > 0) return `retry ${run}`;

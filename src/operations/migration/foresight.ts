@@ -1,7 +1,4 @@
-/**
- * Finds everything that a migration will ask for, so that its first plan can name it. This covers all waves, also if
- * the plan is for one of them.
- */
+/** Finds everything that a migration or one of its waves will ask for, so that its first plan can name it. */
 
 import { recordedConventions } from '../../device/migration-abilities.ts';
 import { dossierOf } from '../../gate/assessment/dossier.ts';
@@ -10,10 +7,11 @@ import { placesIn } from '../../gate/assessment/places.ts';
 import { willLackPadding } from '../../gate/copy/forecast.ts';
 import { isRsaCipher } from '../../gate/needs/unlisted-data.ts';
 import { needsTrustStatement } from '../../gate/trust-rule.ts';
+import { isInWave } from '../../plan/selection/read-key-list.ts';
 import { isHashGuessed } from '../../primitives/keys/hmac-hash.ts';
 import { locatorName, usesIn } from '../../primitives/keys/key-record.ts';
 import { viewOf } from '../../records/ledger/entry.ts';
-import { namedKey } from '../../records/plans/key-list.ts';
+import { type NamedObject, namedKey } from '../../records/plans/key-list.ts';
 import { futureTasks } from '../status/command-tasks.ts';
 import type { Context } from '../status/object-needs.ts';
 import { type OpenObject, openKey, recordedObjects } from '../status/open-objects.ts';
@@ -24,13 +22,21 @@ import { type DeviceSurvey, workingKeysOf } from './survey/survey-device.ts';
 /** Says what a stage would do with the key. Undefined if no stage takes it. */
 type Fate = (key: SurveyedKey) => 'copy' | 'successor' | undefined;
 
-export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: Context): readonly Task[] {
+type WaveContext = Context & { readonly wave?: string | undefined };
+
+const isOfWave = (name: NamedObject, { migration, wave }: WaveContext): boolean =>
+  wave === undefined || isInWave({ wave: migration.choices.waveOf(name) }, wave);
+
+export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: WaveContext): readonly Task[] {
   const hasKeys = survey.keys.some(({ record }) => record.class !== 'public');
-  return futureTasks(objectsOf(survey, fateOf, context), { hasKeys, workingKeys: workingKeysOf(survey) }, context);
+  const workingKeys = workingKeysOf(survey).filter((key) => isOfWave(namedKey(key), context));
+  return futureTasks(objectsOf(survey, fateOf, context), { hasKeys, workingKeys }, context);
 }
 
-function* objectsOf(survey: DeviceSurvey, fateOf: Fate, { ledger, migration }: Context): Iterable<OpenObject> {
-  for (const object of recordedObjects(ledger, placesIn(ledger), migration)) if (object.hasArrived) yield object;
+function* objectsOf(survey: DeviceSurvey, fateOf: Fate, context: WaveContext): Iterable<OpenObject> {
+  const { ledger, migration } = context;
+  for (const object of recordedObjects(ledger, placesIn(ledger), migration))
+    if (object.hasArrived && isOfWave(object.name, context)) yield object;
   const anchors = new Set(survey.replacedSigners?.flatMap(({ key, kind }) => (needsTrustStatement(kind) ? key : [])));
   const losesPadding =
     migration.choices.escrow === undefined && survey.targets.every((to) => willLackPadding(survey.source, to));

@@ -10,7 +10,7 @@ import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isCleared } from '../../records/ledger/findings.ts';
 import { readLeaveList } from '../../records/ledger/leave-list.ts';
-import { sizeOf } from '../../records/plans/migration-plan.ts';
+import type { MigrationPlanHead } from '../../records/plans/migration-plan.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { type Caller, withDevicePool } from '../caller.ts';
 import { KeptHistory } from '../project/kept-history.ts';
@@ -19,11 +19,19 @@ import type { Follow } from '../runs/start-run.ts';
 import type { Progress } from '../status/next-command.ts';
 import { isOver } from '../status/run-record.ts';
 import { type ConsentOption, optionsOf, type Task } from '../status/tasks.ts';
+import { isAboutCertificates } from '../status/wave-plan.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
 import { isListed } from './listed-objects.ts';
-import { type MigrationDraft, missingSignatures, partsOf, partsOfPlan, planMigration } from './plan-migration.ts';
+import {
+  type MigrationDraft,
+  missingSignatures,
+  partsOf,
+  partsOfPlan,
+  planMigration,
+  shownStages,
+} from './plan-migration.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
 import { conclude, type Ending, interruptedParts, type MigrationResult, type Parts, planToConfirm } from './result.ts';
@@ -89,7 +97,8 @@ async function planRunAndCheck(command: Command): Promise<Ending> {
   runs.push(...resumed);
   if (runs.some(({ state }) => !isOver(state))) return endingOf(command, {});
 
-  const draft = await planMigration(work, options, { leave, saved, isSaving: isSaving(options) });
+  const isForApprovers = options.out !== undefined && work.migration.approval !== undefined;
+  const draft = await planMigration(work, options, { leave, saved, isSaving: isSaving(options), isForApprovers });
   const signatures = await missingSignatures(draft);
   if (options.dryRun) return await endWithPlan(command, draft, signatures);
   // Nobody is asked to confirm a plan that still lacks its signatures.
@@ -131,16 +140,25 @@ async function endWithPlan(command: Command, draft: MigrationDraft, signatures: 
   const { out } = command.options;
   const asks = (draft.openWork.openWork ?? []).map(({ text }) => text);
   // If the command asks for the whole plan, this seals it, and writes it to `out`.
-  const { plan, document } = (await draft.file?.finish(draft.planned.stages, asks, command.options)) ?? {};
-  const parts = { ...partsOfPlan(draft), ...(document && { digest: document.digest, stages: document.stages }) };
+  const { stages, hasWork } = draft.planned;
+  const { plan, document } = (await draft.file?.finish(stages, { asks, hasWork }, command.options)) ?? {};
+  const parts = {
+    ...partsOfPlan(draft),
+    ...(document && { digest: document.digest, stages: shownStages(document.stages, draft) }),
+  };
   const ending = { ...endingOf(command, parts, signatures), foreseen: draft.foreseen };
   if (plan === undefined) return ending;
+  if (out === undefined) return { ...ending, plan };
+  const { wave } = command.options;
   // Nobody should sign a plan that starts no run.
-  const isIdle = !draft.planned.hasWork && plan.stages.every((stage) => sizeOf(stage) === 0);
-  return out === undefined || (isIdle && plan.head.quorum > 0)
-    ? { ...ending, plan }
-    : { ...ending, plan, progressOf: () => ({ writtenPlan: { path: out, head: plan.head } }) };
+  if (plan.head.isIdle && !hasQuestion(draft))
+    return { ...ending, plan, progressOf: (shown) => ({ ...afterPlan(shown, command.options), idleWave: wave ?? '' }) };
+  const writtenPlan = { path: out, head: plan.head, hasQuestion: hasQuestion(draft) };
+  return { ...ending, plan, progressOf: () => ({ writtenPlan }) };
 }
+
+/** True if the plan leaves keys out until people have answered a question. */
+const hasQuestion = ({ found }: MigrationDraft): boolean => found.obstacles.questions.some(({ isDue }) => isDue);
 
 /** Records the cut-over, checks the devices, and shares the keys that the check has proven. */
 async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
@@ -206,7 +224,8 @@ function endingOf({ work, options, saved, runs }: Command, parts: Parts, tasks: 
     work,
     parts: { digest: saved?.head.digest, ...parts, runs },
     tasksIn: () => tasks,
-    progressOf: (document, due) => (options.dryRun ? afterPlan(document, options) : afterWork(document, due, options)),
+    progressOf: (document, due) =>
+      options.dryRun ? afterPlan(document, options) : afterWork(document, due, options, saved?.head),
   };
 }
 
@@ -221,16 +240,25 @@ function afterPlan({ stages }: MigrationDocument, { wave, plan: path }: MigrateO
   };
 }
 
-function afterWork(document: MigrationDocument, due: readonly Task[], given: MigrateOptions): Progress {
+function afterWork(
+  document: MigrationDocument,
+  due: readonly Task[],
+  given: MigrateOptions,
+  head?: MigrationPlanHead,
+): Progress {
   const { state, appeared = [] } = document;
-  const hasStopped = state === 'paused' || state === 'failed' || due.some(({ kind }) => kind === 'signatures');
+  const lacksSignatures = due.some(({ kind }) => kind === 'signatures');
+  const hasStopped = state === 'paused' || state === 'failed' || lacksSignatures;
   const options: ConsentOption[] = [];
   if (hasStopped && given.allowPlaintext) options.push('allow-plaintext');
   if (hasStopped && given.cutOver) options.push('cut-over');
   const kinds = due.map(({ kind }) => kind).filter((kind) => kind !== 'unlisted');
+  const awaitsCertificates =
+    head?.awaitsCertificates === true && appeared.length === 0 && kinds.some(isAboutCertificates);
+  const isOpen = hasStopped || optionsOf(due).length > 0 || awaitsCertificates;
   return {
     hasWork: appeared.length > 0,
     unfinished: state === 'done' ? undefined : { wave: given.wave, due: kinds, options },
-    plan: given.plan === undefined ? undefined : { path: given.plan, isOpen: hasStopped || optionsOf(due).length > 0 },
+    plan: given.plan === undefined ? undefined : { path: given.plan, isOpen, lacksSignatures },
   };
 }

@@ -26,6 +26,7 @@ import {
   objectType,
   promisedItems,
   type SavedStage,
+  sizeOf,
 } from '../../records/plans/migration-plan.ts';
 import { type Plan, type PlanItem, summaryOf } from '../../records/plans/model.ts';
 import { deviceOpener, withOpenDevice } from '../devices/open-devices.ts';
@@ -44,12 +45,21 @@ const leftBy = ({ by, reason }: Decision): string => `${by} leaves it behind: ${
 const whyUnlisted = (wave: string | undefined): string =>
   wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave';
 
+interface Outlook {
+  /** The words of the tasks that the migration will ask for. */
+  readonly asks: readonly string[];
+  /** True if a stage would start a run, which it may do without any item. */
+  readonly hasWork: boolean;
+}
+
 export class PlanDraft {
   readonly #work: OpenMigration;
   readonly #stages = new Map<Stage, SavedStage>();
   readonly #others = new Map<string, OtherObject>();
   /** The keys that get a copy or a successor, or have one. Only a migration between two clusters keeps them. */
   readonly #sharable: Locator[] = [];
+  /** The `listedName` of each private key of the wave that has its successor already. */
+  readonly #replacedPairs: string[] = [];
   readonly #leave: LeaveList | null;
   #rowOf: ReturnType<typeof rowFinder> | undefined;
   #objects: Awaited<ReturnType<typeof loneObjects>> = [];
@@ -96,6 +106,8 @@ export class PlanDraft {
       })();
       this.#others.set(name, { name, label, type, wave: wave || undefined, ...listing, fate, reason: why });
       const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
+      if (isOwn && record.class === 'private' && !record.exportable && route === 'nothing')
+        this.#replacedPairs.push(listedName(record.locator));
       if (isOwn && from.adapter === 'cloudhsm' && to.adapter === 'cloudhsm') this.#sharable.push(locator);
     }
   }
@@ -109,6 +121,21 @@ export class PlanDraft {
     this.#stages.set(stage, { ...fields, approvedStep: playbook.approvedStep, waiting, keysOfFiles, plan });
     for (const { source } of plan.items)
       if (source.kind === 'key') this.#others.delete(locatorName(source.record.locator));
+  }
+
+  /**
+   * Lets the stage for certificates also take those that are issued later, for the successors of this plan and for
+   * those that its keys have already. The keys in `certified` have theirs. Call this after the last `add`.
+   */
+  awaitCertificates(certified: ReadonlySet<string>): void {
+    const stages = [...this.#stages.values()];
+    // A plan that has no other work can wait until the certificates are there.
+    if (stages.every((stage) => promisedItems(stage).length === 0)) return;
+    const items = stages.flatMap((stage) => (stage.name === 'replace-pairs' ? promisedItems(stage) : []));
+    const planned = items.flatMap(({ source }) => (source.kind === 'key' ? listedName(source.record.locator) : []));
+    const awaitedKeys = [...new Set([...planned, ...this.#replacedPairs])].filter((name) => !certified.has(name));
+    for (const [stage, saved] of this.#stages)
+      if (stage.name === 'certificates' && awaitedKeys.length > 0) this.#stages.set(stage, { ...saved, awaitedKeys });
   }
 
   /** Returns a function that is true for a file that cannot be processed yet, and that an earlier stage prepares. */
@@ -136,16 +163,13 @@ export class PlanDraft {
       formsOfName(item.source.row?.values.key ?? '').some((form) => keys.has(form));
   }
 
-  /**
-   * `kept` are the stages that the migration still has, and `asks` the words of its tasks. Writes the plan if `out` is
-   * set.
-   */
+  /** `kept` are the stages that the migration still has. Writes the plan if `out` is set. */
   async finish(
     kept: Iterable<Stage>,
-    asks: readonly string[],
+    { asks, hasWork }: Outlook,
     { out, force }: { readonly out?: string | undefined; readonly force?: boolean },
   ): Promise<{ readonly plan: MigrationPlan; readonly document: MigrationDocument }> {
-    const plan = await this.#sealed(kept, asks);
+    const plan = await this.#sealed(kept, { asks, hasWork });
     if (out !== undefined) {
       keepSalts(this.#work.options.home, plansOf(plan));
       await writeMigrationPlan(out, plan, force === true);
@@ -153,7 +177,7 @@ export class PlanDraft {
     return { plan, document: planDocument(plan) };
   }
 
-  async #sealed(kept: Iterable<Stage>, asks: readonly string[]): Promise<MigrationPlan> {
+  async #sealed(kept: Iterable<Stage>, { asks, hasWork }: Outlook): Promise<MigrationPlan> {
     const { migration, options, list } = this.#work;
     const stages = [...[...kept].flatMap((stage) => this.#stages.get(stage) ?? []), ...(await this.#sharingStages())];
     const heads = stages.map(({ plan }) => plan.head);
@@ -162,6 +186,7 @@ export class PlanDraft {
     const { approvers } = await readDevices(options);
     const isUsed = (name: string): boolean => heads.some(({ inputs }) => Object.hasOwn(inputs, name));
     const rows = list !== undefined && 'rows' in list ? list : undefined;
+    const isIdle = !hasWork && stages.every((stage) => sizeOf(stage) === 0);
     return sealedPlan(
       {
         migration: migration.migration,
@@ -179,6 +204,8 @@ export class PlanDraft {
         ],
         inputs: Object.fromEntries(Object.entries(inputsOf(migration)).filter(([name]) => isUsed(name))),
         asks,
+        ...(stages.some(({ awaitedKeys }) => awaitedKeys !== undefined) && { awaitsCertificates: true }),
+        ...(migration.approval !== undefined && isIdle && { isIdle }),
         version: packageVersion(),
         createdAt: new Date().toISOString(),
       },
@@ -251,9 +278,9 @@ export class PlanDraft {
 /** Describes a saved plan as `migrate --dry-run` describes a new one. Needs no device. */
 export function planDocument({ head, stages }: MigrationPlan): MigrationDocument {
   const documents = stages.map((stage): StageDocument => {
-    const { plan, waiting, oldKeys } = stage;
-    if (oldKeys !== undefined) {
-      const summary = { total: oldKeys.length, move: oldKeys.length, skip: 0, block: 0, duplicate: 0 };
+    const { plan, waiting, oldKeys, awaitedKeys } = stage;
+    if ((oldKeys ?? awaitedKeys) !== undefined) {
+      const summary = { total: sizeOf(stage), move: sizeOf(stage), skip: 0, block: 0, duplicate: 0 };
       return { ...stageDocument(stage, plan), summary, blocks: [], isLater: true };
     }
     if (waiting.length === 0) return stageDocument(stage, plan);

@@ -7,10 +7,12 @@ import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import { Ledger } from '../../records/ledger/ledger.ts';
 import { loadFileJob } from '../project/file-job.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
-import type { OpenWorkDocument } from '../report/documents.ts';
+import type { OpenWorkDocument, StageDocument } from '../report/documents.ts';
 import { openWorkJson } from '../report/open-work-json.ts';
 import { mergeTasks, type Task } from '../status/tasks.ts';
-import { certificateStages, type FoundStages, fileStages, findKeyStages, objectStages } from './find-stages.ts';
+import { isAboutCertificates } from '../status/wave-plan.ts';
+import { certificateStages } from './certificate-stage.ts';
+import { type FoundStages, fileStages, findKeyStages, objectStages } from './find-stages.ts';
 import { namesOfLeftKeys } from './left-files.ts';
 import type { PlanDraft } from './plan-draft.ts';
 import { PlannedStages } from './planned-stages.ts';
@@ -27,6 +29,8 @@ interface Sources {
   readonly saved: SavedPlan | undefined;
   /** True if the command writes or shows the whole plan, and runs nothing. */
   readonly isSaving: boolean;
+  /** True if it writes the plan to a file that approvers will sign. */
+  readonly isForApprovers: boolean;
 }
 
 export async function planMigration(
@@ -46,10 +50,12 @@ export async function planMigration(
       return (saved ?? file)?.surveyed(keys, listed, names);
     },
   });
+  const expectsCertificates = found.foreseen.some(({ kind }) => isAboutCertificates(kind));
+  const isAwaiting = sources.isForApprovers && expectsCertificates;
   const stages = (await saved?.stages(work, found.unplanned)) ?? [
     ...found.stages,
     ...(await objectStages(work, found)),
-    ...(await certificateStages(work)),
+    ...(await certificateStages(work, isAwaiting)),
     ...(await fileStages(work, found)),
   ];
 
@@ -72,6 +78,7 @@ export async function planMigration(
       if (source.kind === 'key') found.unplanned.delete(locatorName(source.record.locator));
   }
   planned.dropFinishedData();
+  if (isAwaiting) file?.awaitCertificates(planned.certified);
   if (saved === undefined) found.obstacles.endPlans();
 
   // A plan file names the signatures that it lacks by itself.
@@ -82,10 +89,11 @@ export async function planMigration(
   const openWork = openWorkJson(remedied(work, foreseen, migration), migration);
   const startable = planned.stages.filter((stage) => planned.isAllowed(stage));
   const firstStage = startable.find((stage) => planned.statusOf(stage).state !== 'later');
-  return { work, found, planned, stageTasks, foreseen, openWork, startable, firstStage, saved, file };
+  const hasChosenObjects = found.listed !== null || leave !== null;
+  return { work, found, planned, stageTasks, foreseen, openWork, startable, firstStage, saved, file, hasChosenObjects };
 }
 
-/** The plans know their own items best. The survey adds the other waves, and the needs that come after the runs. */
+/** The plans know their own items best. The survey adds the needs that come after the runs. */
 function foreseenBy(
   found: FoundStages,
   planned: PlannedStages,
@@ -135,6 +143,8 @@ export interface MigrationDraft {
   readonly firstStage: Stage | undefined;
   readonly saved: SavedPlan | undefined;
   readonly file: PlanDraft | undefined;
+  /** True if the migration has a list of keys, or leaves objects behind. */
+  readonly hasChosenObjects: boolean;
 }
 
 export async function missingSignatures({ firstStage }: MigrationDraft): Promise<readonly Task[]> {
@@ -142,11 +152,18 @@ export async function missingSignatures({ firstStage }: MigrationDraft): Promise
   return permission !== undefined && 'kind' in permission ? [permission] : [];
 }
 
+/** A playbook names all objects that no key takes along. If people have chosen the objects, the tasks name the rest. */
+export const shownStages = (stages: readonly StageDocument[], { hasChosenObjects }: MigrationDraft) =>
+  hasChosenObjects ? stages.map((stage): StageDocument => ({ ...stage, leftBehind: [] })) : stages;
+
 /** The stages as they stand now. */
-export const partsOf = ({ planned, saved }: MigrationDraft): Parts => ({
-  stages: planned.documents,
-  ...(saved && { digest: saved.head.digest, appeared: byReason(saved.appeared) }),
-});
+export function partsOf(draft: MigrationDraft): Parts {
+  const { planned, saved } = draft;
+  return {
+    stages: shownStages(planned.documents, draft),
+    ...(saved && { digest: saved.head.digest, appeared: byReason(saved.appeared) }),
+  };
+}
 
 /** Has also the fields that only a plan shows. */
 export function partsOfPlan(draft: MigrationDraft): Parts {

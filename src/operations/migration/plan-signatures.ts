@@ -1,10 +1,12 @@
 /**
  * People sign the plan of a migration once, before the day. Their signatures cover one run of each stage, with its
- * resumes, until the request expires. The journals show which stages have had their run.
+ * resumes, until the request expires. The journals show which stages have had their run. Only the stage that waits for
+ * certificates may run again, because they arrive one by one.
  */
 
 import { randomBytes } from 'node:crypto';
 import { DAY_MS } from '../../gate/waiting-time.ts';
+import { finalSentencesOfAll } from '../../plan/forecast/highlights.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
@@ -85,12 +87,26 @@ export async function standingOf({ head }: Pick<MigrationPlan, 'head'>, options:
   return { approvers, requests, unreadableRuns };
 }
 
-export const coverOf = ({ requests }: Standing, stage: number): RequestStanding | undefined =>
-  requests.find(({ state, usedBy }) => state === 'approved' && !usedBy.has(stage));
+export const coverOf = ({ requests }: Standing, stage: number, mayRepeat: boolean): RequestStanding | undefined =>
+  requests.find(({ state, usedBy }) => state === 'approved' && (mayRepeat || !usedBy.has(stage)));
+
+/** Returns undefined if the plan lacks signatures, or if a stage has asked for new ones since it got them. */
+export async function approvalOf(
+  plan: MigrationPlan,
+  options: SessionOptions,
+): Promise<PlanApprovalDocument | undefined> {
+  const standing = await standingOf(plan, options);
+  const request = standing.requests.findLast(({ state }) => state === 'approved');
+  if (request === undefined) return undefined;
+  const isAskedAgain = standing.requests.some(
+    ({ state, expiresAt }) => state === 'waiting' && expiresAt >= request.expiresAt,
+  );
+  return isAskedAgain && request.usedBy.size > 0 ? undefined : documentOf(plan, standing, request);
+}
 
 /** Says why no request covers a stage. */
-export function whyUnsigned({ requests }: Standing, quorum: number): string {
-  const latest = requests.findLast(({ state }) => state === 'waiting') ?? requests.at(-1);
+export function whyUnsigned(standing: Standing, quorum: number): string {
+  const latest = waitingRequest(standing, { isForRound: true }) ?? standing.requests.at(-1);
   const names = latest?.signatures.map(({ approver }) => approver) ?? [];
   if (latest === undefined || latest.state === 'waiting')
     return `The plan needs ${quantity(quorum, 'signature')}, and ${names.join(' and ') || 'nobody'} ${names.length > 1 ? 'have' : 'has'} signed.`;
@@ -115,6 +131,24 @@ export interface RequestOptions extends SessionOptions {
   readonly as?: string | undefined;
   /** For how many days a new request holds. */
   readonly days?: number | undefined;
+  readonly isForRound?: true;
+}
+
+/**
+ * Returns the request that is closest to its quorum. Somebody who asks for a request gets the whole time for it, so the
+ * unsigned request of a round counts for them only on its first day.
+ */
+function waitingRequest(
+  { requests }: Standing,
+  { days, isForRound }: Pick<RequestOptions, 'days' | 'isForRound'>,
+): RequestStanding | undefined {
+  const hasWholeTime = ({ expiresAt }: PlanRequest): boolean =>
+    days === undefined && expiresAt > Date.now() + (DEFAULT_DAYS - 1) * DAY_MS;
+  const rank = (request: PlanRequest): number => 2 * request.signatures.length + (request.isForRound ? 0 : 1);
+  return requests
+    .filter((each) => each.state === 'waiting' && (isForRound || rank(each) > 0 || hasWholeTime(each)))
+    .sort((one, other) => rank(one) - rank(other))
+    .at(-1);
 }
 
 /** Returns the request that waits for signatures, which may be a new one, and the text that each approver signs. */
@@ -140,12 +174,15 @@ export async function requestSignatures(
   const unused = standing.requests.find(({ state, usedBy }) => state === 'approved' && usedBy.size === 0);
   if (unused !== undefined)
     throw refusal(`The plan has all its signatures, which count until ${expiryText(unused.expiresAt)}.`);
-  let request = standing.requests.findLast(({ state }) => state === 'waiting');
+  let request = waitingRequest(standing, options);
   if (request === undefined) {
     const { unreadableRuns } = standing;
     const nonce = randomBytes(16).toString('hex');
     const stored = { nonce, quorum, expiresAt: expiryAfter(Date.now(), days * DAY_MS), about: subjectOf(plan) };
-    await storeRequest({ home, digest }, { ...stored, unreadableRuns });
+    await storeRequest(
+      { home, digest },
+      { ...stored, unreadableRuns, ...(options.isForRound && { isForRound: true }) },
+    );
     request = { ...stored, unreadableRuns, signatures: [], state: 'waiting', usedBy: new Set() };
   }
   const document = documentOf(plan, standing, request);
@@ -163,6 +200,7 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
     const will = onlyWritesRequests(stage) ? GET_NEW_CSR : verbsOf(own).will;
     return size === 0 ? [] : { stage, own, text: `${quantity(size, nounOf(own))} will ${will}` };
   });
+  const heads = working.map(({ own }) => own);
   const action = ascii(`migration ${head.migration}${head.wave === null ? '' : `, wave ${head.wave}`}`);
   const playbook = ascii(working.map(({ own }) => own.playbook).join(', ')) || 'none';
   const devices = ascii(
@@ -172,7 +210,7 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   const sentences = [
     `I approve one run of each of these stages, from ${head.from} to ${head.to}.`,
     ...working.map(({ stage, own }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)} ${effectsToSign(own)}`),
-    ...working.flatMap(({ own }) => lossesToSign(own)),
+    ...lossesToSign(finalSentencesOfAll(heads, { namesInputs: false }), heads),
     oldKeysSentence(
       head.from,
       working.flatMap(({ own }) => own.effects ?? []),
@@ -193,7 +231,7 @@ export async function signPlan(
   requirePinnedKey(submission, head);
   const { requests } = await standingOf(plan, options);
   const request = requests.find((each) => isForRequest(head.digest, each, submission));
-  const renewal = 'Write the files to sign with: keyferry approval-request PLAN';
+  const renewal = 'Write the files to sign with: keyferry approve PLAN';
   if (request === undefined) {
     const why =
       requests.length === 0

@@ -18,7 +18,7 @@ import { type FollowedMigration, findMigration, follow } from '../status/followe
 import type { Progress } from '../status/next-command.ts';
 import type { Context } from '../status/object-needs.ts';
 import { withRemedies } from '../status/remedies.ts';
-import { isOver } from '../status/run-record.ts';
+import { isOver, waitsForApprovers } from '../status/run-record.ts';
 import { nextArguments, type Standing, standingOf } from '../status/standing.ts';
 import { wordsOf } from '../status/task-words.ts';
 import { mergeTasks, type Task } from '../status/tasks.ts';
@@ -87,8 +87,9 @@ export async function conclude(ending: Ending): Promise<MigrationResult> {
   const progress = ending.progressOf(document, due);
   const standing = standingOf(known, migration, { ...progress, forgottenCutOvers });
 
-  // The ledger knows all waves. A command that has left its own wave unfinished speaks only of that wave.
-  const rest = progress.unfinished === undefined ? standing.tasks : [];
+  // The ledger knows all waves. The command of one wave speaks of them only when no wave is left.
+  const isOfOneWave = options.wave !== undefined && (standing.next.wave !== undefined || options.dryRun);
+  const rest = progress.unfinished !== undefined || isOfOneWave ? [] : standing.tasks;
   const tasks = mergeTasks(ending.foreseen === undefined ? rest : remedied(work, ending.foreseen, migration), own);
   const command = nextArguments(standing, options.folder);
   const next = command === null ? null : `keyferry ${command}`;
@@ -132,7 +133,8 @@ const isSigning = (run: RunResult): boolean => run.error?.code === 'approval-wai
 function missingSignatures(parts: Parts): readonly Task[] {
   const run = stoppedRun(parts);
   if (run === undefined || !isSigning(run)) return [];
-  return [signaturesTask(`Run ${run.run} waits for signatures. ${run.error?.hint}`)];
+  const way = waitsForApprovers(run) ? '' : ` ${run.error?.hint}`;
+  return [signaturesTask(`Run ${run.run} waits for signatures.${way}`)];
 }
 
 /** The document of a plan that waits for its confirmation. */

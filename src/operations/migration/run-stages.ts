@@ -68,7 +68,7 @@ export async function makeFoldersOfBlocked(planned: PlannedStages): Promise<void
   await makeFolders(blocked.flatMap(({ input }) => input?.folder ?? []));
 }
 
-async function makeFolders(folders: readonly string[]): Promise<void> {
+export async function makeFolders(folders: readonly string[]): Promise<void> {
   for (const folder of folders)
     await mkdir(folder, { recursive: true, mode: 0o755 }).catch((error: unknown) => {
       throw fileError(error, `The folder ${folder} cannot be created`);

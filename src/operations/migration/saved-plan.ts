@@ -32,7 +32,7 @@ import { requireOwnFolder } from '../project/former-folder.ts';
 import { pinnedPlaybook } from '../runs/bound-playbook.ts';
 import { expectDigest } from '../runs/ready-run.ts';
 import { signaturesTask } from '../status/command-tasks.ts';
-import type { Task } from '../status/tasks.ts';
+import { hasCertificateFiles } from './certificate-stage.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
 import { requireKeepsKeys } from './playbook-changes.ts';
@@ -186,7 +186,10 @@ export class SavedPlan {
       if (source.kind === 'file' && !named.has(label)) this.appeared.push({ label, reason });
   }
 
-  /** Reads the file again, and returns its stages. Leaves out sharing, and a move whose keys have all arrived. */
+  /**
+   * Reads the file again, and returns its stages. Leaves out sharing, a move whose keys have all arrived, and
+   * certificates of which none has arrived.
+   */
   async stages(work: Work, needingStage: KeyNames): Promise<readonly Stage[]> {
     const again = await readMigrationPlan(this.#path);
     expectDigest(again.head, { expectDigest: this.head.digest });
@@ -196,7 +199,8 @@ export class SavedPlan {
     const stages: Stage[] = [];
     for (const saved of this.#plan.stages) {
       const hasMoved = saved.name === 'move' && ![...keysOf(saved).keys()].some((name) => this.#open.has(name));
-      if (hasMoved) releaseItems(saved.plan);
+      const onlyAwaits = saved.awaitedKeys !== undefined && promisedItems(saved).length === 0;
+      if (hasMoved || (onlyAwaits && !hasCertificateFiles(work))) releaseItems(saved.plan);
       else if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved, needingStage));
     }
     this.#open.clear();
@@ -225,7 +229,7 @@ export class SavedPlan {
   }
 
   async #stage({ options, migration }: Work, saved: SavedStage, needingStage?: KeyNames): Promise<Stage> {
-    const { plan, waiting, oldKeys, keysOfFiles, approvedStep = WHOLE_PLAN, ...fields } = saved;
+    const { plan, waiting, oldKeys, awaitedKeys, keysOfFiles, approvedStep = WHOLE_PLAN, ...fields } = saved;
     const { head, stages } = this.#plan;
     const playbook = await pinnedPlaybook(plan.head, options);
     requireKeepsKeys(playbook);
@@ -249,21 +253,17 @@ export class SavedPlan {
       pinned: {
         pin,
         isWaiting: waiting.length > 0,
+        awaitedKeys: awaitedKeys && new Set(awaitedKeys),
         permission: async () => {
           if (head.quorum === 0) return place;
           const standing = await standingOf({ head }, options);
-          const request = coverOf(standing, place.stage);
-          if (request === undefined) return this.#signaturesTask(whyUnsigned(standing, head.quorum));
+          const request = coverOf(standing, place.stage, awaitedKeys !== undefined);
+          if (request === undefined) return signaturesTask(whyUnsigned(standing, head.quorum));
           const { quorum, nonce, expiresAt, about, signatures } = request;
           return { ...place, approval: { step: approvedStep, quorum, nonce, expiresAt, about, signatures } };
         },
       },
     };
-  }
-
-  #signaturesTask(why: string): Task {
-    const way = `To write the files to sign, run: keyferry approval-request ${quotedPath(this.#path)}`;
-    return signaturesTask(why, way);
   }
 }
 

@@ -60,6 +60,8 @@ interface Pinned {
   readonly pin: Pin;
   /** True if the plan has promised items that need the result of an earlier stage. */
   readonly isWaiting: boolean;
+  /** The old keys, by `listedName`, whose successors may get certificates that the saved plan does not have. */
+  readonly awaitedKeys?: ReadonlySet<string> | undefined;
   /** Returns what the journal of a new run records about the plan, or says which signatures are missing. */
   permission(): Promise<NonNullable<PlanHead['migrationPlan']> | Task>;
 }
@@ -89,6 +91,7 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
       // A saved plan stores all inputs except secrets. An input from the command line must equal the stored value.
       (pinned === undefined || playbook.inputs[each]?.type === 'secret' || Object.hasOwn(options.input, each)),
   );
+  const certificates = name === 'certificates' ? await judgedCertificates(work) : undefined;
   return {
     ...options,
     device: Object.fromEntries(
@@ -98,12 +101,12 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
     migration: `${migration.migration}/${name}`,
     // A stage that writes CSRs again has the inputs of an earlier run, which the file need not have any more.
     typedInputs: Object.keys({ ...options.input, ...(onlyWritesRequests({ input }) && input) }),
-    pin: pinned && withFolder(pinned.pin, input?.folder),
+    pin: pinned && withFolder(withAwaited(pinned, certificates), input?.folder),
     keepsKeysOn: isRetiring(name) ? undefined : migration.from,
     statement: statementIn(givenInputs(work)),
     hasNewNames: name === 'move' && (work.surveyed?.hasGoneKeys === true || (await hasNewNames(migration))),
     hold: name === 'move' ? work.escrowGaps?.hold : undefined,
-    certificates: name === 'certificates' ? await judgedCertificates(work) : undefined,
+    certificates,
     fingerprint: true,
     // `--expect-digest` applies to the plan of the whole migration, and not to the plan of a stage.
     expectDigest: undefined,
@@ -121,6 +124,14 @@ async function hasNewNames({ keys, sheet }: Migration): Promise<boolean> {
 async function judgedCertificates(work: Work): Promise<Limits['certificates']> {
   const { judgeCertificates } = await import('./judge-certificates.ts');
   return await judgeCertificates(work, givenInputs(work));
+}
+
+/** A file that the saved plan does not have passes only as the certificate of a successor that the plan awaits. */
+function withAwaited({ pin, awaitedKeys }: Pinned, certificates: Limits['certificates']): Pin {
+  if (awaitedKeys === undefined) return pin;
+  const isAwaited = ({ source }: PlanItem): boolean =>
+    source.kind === 'file' && awaitedKeys.has(certificates?.get(source.path)?.oldKey ?? '');
+  return { ...pin, objection: (item) => (isAwaited(item) ? null : pin.objection(item)) };
 }
 
 /**

@@ -1,11 +1,7 @@
 /** Finds the plan file that `approval-request` and `approve` mean if people name nothing. */
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { operatorError } from '../../primitives/errors/or-error.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { runsIn } from './find-run.ts';
+import { planFilesIn } from './plan-files.ts';
 import { recordOf } from './read-run.ts';
 
 /**
@@ -14,13 +10,14 @@ import { recordOf } from './read-run.ts';
  */
 export async function planToSign(caller: Caller, { folder, home }: SessionOptions): Promise<string | undefined> {
   if (folder === undefined) return undefined;
-  const [latest] = await runsIn(home);
-  if (latest !== undefined && !(await recordOf(home, latest)).isOver) return undefined;
-  const paths: string[] = [];
-  for (const name of readdirSync(folder).filter((each) => each.endsWith('.plan'))) {
-    const plan = await readMigrationPlan(join(folder, name)).catch(operatorError);
-    if (!(plan instanceof KeyferryError) && plan.head.quorum > 0) paths.push(join(folder, name));
-  }
+  const runs = await runsIn(home);
+  const latest = runs[0] === undefined ? undefined : await recordOf(home, runs[0]);
+  if (latest?.isOver === false) return undefined;
+  const all = await planFilesIn(folder, home);
+  // The plans of earlier waves stay in the folder, and their signatures expire.
+  const lastUsed = all.findIndex(({ head }) => head.digest === latest?.plan.migrationPlan?.digest);
+  const later = all.slice(lastUsed + 1);
+  const paths = (later.length > 0 ? later : all.slice(-1)).map(({ path }) => path).sort();
   if (paths.length > 0)
     await caller.mention(
       paths.length === 1 ? `Using the plan ${paths[0]}.` : `To sign a plan, name one of these: ${paths.join(', ')}`,

@@ -85,7 +85,9 @@ export async function knownRuns(
   ledger.readAgain = readerOfLaterRecords(home, ledger, new Set(stored.map(nameOfRecord)));
   ledger.finish();
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;
-  return { ledger, records, unreadable, wavesOfRuns };
+  const signed = ledger.migrations.flatMap(({ file, choices }) => (choices?.quorum ? file : []));
+  const planFiles = signed.length === 0 ? [] : await (await import('./plan-files.ts')).planFilesBeside(signed, home);
+  return { ledger, records, unreadable, wavesOfRuns, planFiles };
 }
 
 const nameOfRecord = ({ head }: StoredRecord): string =>

@@ -91,7 +91,11 @@ export function stageInWords(stage: SavedStage, head: MigrationPlan['head']): st
     ? ' This stage uses plaintext on the operator’s computer.'
     : ' If the new keys cannot do that inside the devices, the operator may allow plaintext.';
   const plaintext = mayExpose(stage) ? exposure : '';
-  return `${quantity(sizeOf(stage), noun)} ${all}${names}${plaintext}`;
+  const later =
+    stage.awaitedKeys === undefined
+      ? ''
+      : ` The certificates of ${quantity(stage.awaitedKeys.length, 'successor')} are still to be issued, so this stage runs whenever some have arrived.`;
+  return `${quantity(sizeOf(stage), noun)} ${all}${names}${plaintext}${later}`;
 }
 
 const WHAT = { blocked: 'blocked', done: 'nothing more', stays: 'stays behind' } as const;

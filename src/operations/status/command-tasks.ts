@@ -61,7 +61,7 @@ export function futureTasks(
   const { from, choices } = context.migration;
   const tasks = openWorkOf(objects, context).tasks.filter(({ kind }) => TASK_KINDS[kind].who !== 'keyferry');
   if (choices.quorum > 0) {
-    const remark = `Each run needs the signatures of ${quantity(choices.quorum, 'approver')}, unless they have signed a plan file of the migration.`;
+    const remark = `Each run needs the signatures of ${quantity(choices.quorum, 'approver')}. They sign only once if you save the plan with --out.`;
     tasks.push(newTask('signatures', { isDue: false, remarks: [remark] }));
   }
   const isRetired = choices.isWithoutSwitchOff ? canRetireKeys(from) : canSwitchOffKeys(from);

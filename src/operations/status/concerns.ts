@@ -207,7 +207,7 @@ function unfinishedRun(record: RunRecord, migration: string | null | undefined):
   return {
     text: isOwned ? `Run ${run} is still at work.` : `Run ${run} is not finished (${state}).`,
     keys: [],
-    command: currentApprovals(record.approvals).some(isUnsigned) ? `approval-request ${run}` : command,
+    command: currentApprovals(record.approvals).some(isUnsigned) ? `approve ${run}` : command,
     turn: 'now',
     run,
   };

@@ -1,6 +1,14 @@
 /** Everything that a state directory knows. All other files of this folder derive their answers from it. */
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { MigrationPlanHead } from '../../records/plans/migration-plan.ts';
 import type { RunRecord } from './run-record.ts';
+
+export interface PlanFile {
+  readonly path: string;
+  readonly head: MigrationPlanHead;
+  /** True if enough approvers have signed a request that has not expired. */
+  readonly isSigned: boolean;
+}
 
 export interface KnownRuns {
   readonly ledger: Ledger;
@@ -12,4 +20,6 @@ export interface KnownRuns {
   readonly manifest?: string | undefined;
   /** Maps the unfinished runs of migrations to their wave, if all their keys have the same one. */
   readonly wavesOfRuns?: ReadonlyMap<string, string>;
+  /** The saved plans beside the migrations that need signatures, oldest first. */
+  readonly planFiles?: readonly PlanFile[];
 }

@@ -23,6 +23,7 @@ import { dayOf, quantity } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
+import { currentApprovals, isUnsigned } from '../../records/approvals/state.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
 import { migrationOf, stageOf } from '../../records/plans/model.ts';
@@ -36,6 +37,7 @@ import { lastWorkOf, type RunRecord, verificationsOf } from './run-record.ts';
 import { endsInRetirement, groupsOf, inputOf, NOTHING_ELSE, playbookFor } from './suggested-commands.ts';
 import { type ConsentOption, TASK_KINDS, type TaskKind } from './tasks.ts';
 import { runsAfter } from './verdicts.ts';
+import { needsRun, planOfWave } from './wave-plan.ts';
 
 export const USUAL_KEY = 'operator.pem';
 export const USUAL_EVIDENCE = 'evidence';
@@ -54,16 +56,30 @@ export interface NextCommand {
   readonly wave?: string | undefined;
   /** Set if the command is a step of the retirement. */
   readonly step?: RetirementStep;
+  /** Set if the command hands in signatures. */
+  readonly toSign?: ToSign;
+  /** The plan file whose work the command goes on with. */
+  readonly planFile?: string | undefined;
 }
+
+/** A run, or the file of a saved plan. */
+export type ToSign = { readonly run: string } | { readonly path: string };
+
+export const approveCommand = (toSign: ToSign): string =>
+  `approve ${'run' in toSign ? toSign.run : quotedPath(toSign.path)}`;
 
 /** The things that the command itself has done or seen, and that no ledger has. */
 export interface Progress {
   /** Set if `migrate` has not finished the wave that the operator has chosen. Without `wave`: the whole list. */
   readonly unfinished?: Unfinished | undefined;
   /** The plan file that the command has run. `isOpen`: it still has work. */
-  readonly plan?: { readonly path: string; readonly isOpen: boolean } | undefined;
-  /** The plan file that the command has written. */
-  readonly writtenPlan?: { readonly path: string; readonly head: MigrationPlanHead } | undefined;
+  readonly plan?: { readonly path: string; readonly isOpen: boolean; readonly lacksSignatures?: boolean } | undefined;
+  /** The plan file that the command has written. `hasQuestion`: it leaves keys out until people have answered. */
+  readonly writtenPlan?:
+    | { readonly path: string; readonly head: MigrationPlanHead; readonly hasQuestion: boolean }
+    | undefined;
+  /** The wave for which the command has written a plan without work. Empty for the whole list. */
+  readonly idleWave?: string;
   /** True if a plan has found work for `migrate`. */
   readonly hasWork?: boolean;
   /** The step that the operator has chosen, and whose plan `retire` has only shown. */
@@ -111,8 +127,22 @@ function withUnseenKeys(next: NextCommand, { unseen, migration: { from } }: Situ
 
 function writtenPlan({ writtenPlan: plan }: Progress): NextCommand | undefined {
   if (plan === undefined) return undefined;
-  if (plan.head.quorum === 0) return { command: runOfPlan(plan.path, plan.head), before: [] };
-  return { command: `approval-request ${quotedPath(plan.path)}`, before: [], purpose: 'ask for the signatures' };
+  const { path, head, hasQuestion } = plan;
+  const wave = head.wave ?? undefined;
+  if (head.quorum === 0) return { command: runOfPlan(path, head), before: [], wave };
+  if (!hasQuestion) return { ...signing({ path }), wave };
+  const asItIs = head.isIdle ? '' : ` To have it signed as it is, run: keyferry ${approveCommand({ path })}`;
+  const before = [`Answer first, and write the plan again, so that the approvers sign only once.${asItIs}`];
+  return { command: `${withWave('migrate', wave)} --out ${quotedPath(path)} --force`, before, wave };
+}
+
+const signing = (toSign: ToSign): NextCommand => ({ command: approveCommand(toSign), before: [], toSign });
+
+/** `next` goes on when the run has its signatures. */
+function afterSignatures(next: NextCommand, record: RunRecord | undefined, { file }: FollowedMigration): NextCommand {
+  if (record === undefined || !currentApprovals(record.approvals).some(isUnsigned)) return next;
+  const before = [`When the approvers have signed, go on with: keyferry ${next.command}${fileOption(file)}`];
+  return { ...signing({ run: record.run }), before, wave: next.wave };
 }
 
 function wayBack({ migration: { rollbacks, to } }: Situation): NextCommand | undefined {
@@ -139,36 +169,71 @@ function unfinishedStep(situation: Situation, { unfinished }: Progress): NextCom
   const run = unfinishedRun(situation);
   if (run === undefined || !isRetiring(run.stage) || unfinished !== undefined) return undefined;
   const command = withWave(`retire --step ${run.stage.at(-1)}`, run.wave);
-  if (!run.record.approvals.records.some(({ state }) => state === 'waiting')) return { command, before: [] };
-  return {
-    command: `approval-request ${run.record.run}`,
-    before: [`When the approvers have signed, go on with: keyferry ${command}${fileOption(situation.migration.file)}`],
-  };
+  return afterSignatures({ command, before: [] }, run.record, situation.migration);
 }
 
 const fileOption = (file: string): string =>
   resolve(file) === resolve('migration.yaml') ? '' : ` -m ${quotedPath(file)}`;
 
-function migration(situation: Situation, { unfinished, hasWork, plan }: Progress): NextCommand | undefined {
+/** The wave that `migrate` takes next, and the kinds of its tasks that are due. */
+interface DueWave {
+  readonly wave: string | undefined;
+  readonly due: readonly TaskKind[];
+}
+
+function migration(situation: Situation, progress: Progress): NextCommand | undefined {
+  const { unfinished, hasWork } = progress;
   const run = unfinishedRun(situation);
   const choices = run?.wave === undefined ? nextWaves(situation) : [run.wave];
   const [dueWave] = choices;
   if (unfinished === undefined && dueWave === undefined && run === undefined && !hasWork) return undefined;
   const wave = unfinished === undefined ? dueWave : unfinished.wave;
-  const due = unfinished?.due ?? dueIn(situation, wave);
-  if (plan?.isOpen === false) return afterPlan({ wave, planFile: plan.path }, hasWork ? [] : due);
-  const given = unfinished?.options ?? [];
-  const options = [...due.flatMap((kind) => TASK_KINDS[kind].option ?? []), ...given];
-  // Files are re-encrypted before they are put in place, and people decide about each of the two.
-  const option = options.includes('allow-plaintext') ? 'allow-plaintext' : options[0];
-  const flags = [...new Set([option ?? [], given].flat())].map((each) => `--${each}`);
-  const command = migrateCommand({ wave, planFile: plan?.path });
+  const next = commandForWave(situation, progress, { wave, due: unfinished?.due ?? dueIn(situation, wave) });
   const named = unfinished === undefined ? choices.filter((each) => each !== '') : [];
   const isUnordered = named.length > 1 && !named.some(hasOwnPlace);
-  const before = isUnordered
-    ? [`Choose the next wave. From the smallest to the largest, they are: ${firstNames(named, NAMED_WAVES)}`]
-    : [];
-  return { command: [command, ...flags].join(' '), before, wave };
+  const choice = `Choose the next wave. From the smallest to the largest, they are: ${firstNames(named, NAMED_WAVES)}`;
+  const before = isUnordered ? [choice, ...next.before] : next.before;
+  return afterSignatures({ ...next, before, wave }, run?.record, situation.migration);
+}
+
+function commandForWave(situation: Situation, progress: Progress, { wave, due }: DueWave): NextCommand {
+  const { unfinished, hasWork = false, plan, idleWave } = progress;
+  const { choices, old, file } = situation.migration;
+  const run = unfinishedRun(situation)?.record;
+  const options = consentOptions(due, unfinished?.options ?? []);
+  const running = (planFile?: string): NextCommand => ({
+    command: [migrateCommand({ wave, planFile }), ...options].join(' '),
+    before: [],
+    planFile,
+  });
+  if (plan?.lacksSignatures && run === undefined) return { ...signing({ path: plan.path }), planFile: plan.path };
+  if (plan?.isOpen) return running(plan.path);
+  if (plan !== undefined && (choices.quorum === 0 || unfinished !== undefined || hasWork))
+    return afterPlan({ wave, planFile: plan.path }, hasWork ? [] : due);
+
+  // People who have begun to sign a single run finish that run.
+  const isSingleRun = run !== undefined && run.plan.migrationPlan === undefined;
+  if (choices.quorum === 0 || isSingleRun || idleWave?.toLowerCase() === (wave ?? '').toLowerCase()) return running();
+  const saved = planOfWave(situation.known, situation.migration, { wave, due });
+  if (saved === undefined || resolve(saved.path) === resolve(plan?.path ?? '.')) {
+    const isRunDue = run === undefined && (old === undefined || hasWork || due.some(needsRun));
+    return isRunDue ? { command: newPlan(wave, dirname(file)), before: [] } : running();
+  }
+  if (!saved.isSigned && run === undefined) return signing({ path: saved.path });
+  if (options.length > 0) return running(saved.path);
+  return { command: runOfPlan(saved.path, saved.head), before: [], planFile: saved.path };
+}
+
+/** Files are re-encrypted before they are put in place, and people decide about each of the two. */
+function consentOptions(due: readonly TaskKind[], given: readonly ConsentOption[]): readonly string[] {
+  const options = [...due.flatMap((kind) => TASK_KINDS[kind].option ?? []), ...given];
+  const first = options.includes('allow-plaintext') ? 'allow-plaintext' : options[0];
+  return [...new Set([first ?? [], given].flat())].map((each) => `--${each}`);
+}
+
+function newPlan(wave: string | undefined, folder: string, name = 'migration'): string {
+  const file = unusedName(join(folder, wave?.replaceAll(/[^\w-]+/g, '-') || name), '.plan');
+  return `${withWave('migrate', wave)} --out ${quotedPath(file)}`;
 }
 
 /** A wave that has begun is finished first. Objects without a wave come last, and have the empty name. */
@@ -191,9 +256,8 @@ const dueIn = ({ waves }: Situation, wave: string | undefined): readonly TaskKin
 function afterPlan({ wave, planFile = '' }: Invocation, due: readonly TaskKind[]): NextCommand {
   if (due.length > 0 && due.every((kind) => TASK_KINDS[kind].isStatement))
     return { command: 'check', before: [], wave };
-  const file = unusedName(join(dirname(planFile), wave?.replaceAll(/[^\w-]+/g, '-') || 'next'), '.plan');
   const before = [`${planFile} has no more work, so the rest needs a new plan.`];
-  return { command: `${withWave('migrate', wave)} --out ${quotedPath(file)}`, before, wave };
+  return { command: newPlan(wave, dirname(planFile), 'next'), before, wave };
 }
 
 function unusedName(stem: string, ending = ''): string {

@@ -3,6 +3,7 @@
  * the result of every key. CSV, JSON, HTML and the screens are views of this record.
  */
 
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isKeyRef, labelText } from '../../primitives/keys/key-record.ts';
 import { type Approvals, currentApprovals, readApprovals } from '../../records/approvals/state.ts';
 import {
@@ -450,3 +451,12 @@ export const lastWorkOf = ({ moments: { started, work } }: RunRecord): number =>
 /** False if the run has done work that the writer of this record had not read. */
 export const isKnownTo = (record: Moment, { moments }: RunRecord): boolean =>
   moments.work.every((work) => isAtLeast(record, work));
+
+/** False for a run that waits for the officers of a cluster, who sign a token of their device. */
+export const waitsForApprovers = ({
+  run,
+  error,
+}: {
+  readonly run: string;
+  readonly error: KeyferryError | null;
+}): boolean => error?.code === 'approval-waiting' && error.hint?.endsWith(`approval-request ${run}`) === true;

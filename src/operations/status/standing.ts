@@ -72,7 +72,7 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
   ]);
   return {
     migration,
-    tasks: withRemedies(all, migration, { wave: next.wave }),
+    tasks: withRemedies(all, migration, { wave: next.wave, planFile: next.planFile }),
     next: withCutOver(next, all, migration),
   };
 }

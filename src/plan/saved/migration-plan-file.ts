@@ -84,6 +84,10 @@ export async function readMigrationPlan(path: string): Promise<MigrationPlan> {
   });
 }
 
+/** Reads only the first line, and verifies it. */
+export const readMigrationHead = (path: string): MigrationPlanHead =>
+  withLinesOf(path, (all) => parseHead(all.next().value ?? undefined, path));
+
 /** For arguments that name a run or a plan. Returns null for a name that can be a run. */
 export const namedMigrationPlan = async (name: string | undefined): Promise<MigrationPlan | null> =>
   name !== undefined && (name.endsWith('.plan') || statSync(name, { throwIfNoEntry: false })?.isFile())

@@ -187,7 +187,7 @@ export const ERROR_CODES = {
   ...errors(4, 'run', {
     'approval-waiting': [
       'The run waits for approval.',
-      'Write the files to sign with keyferry approval-request, submit the signatures with keyferry approve, then run: keyferry resume',
+      'Have the texts in the folder to-sign signed, submit the signatures with keyferry approve, then run: keyferry resume',
     ],
   }),
   ...errors(5, 'item', {

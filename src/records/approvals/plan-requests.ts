@@ -22,6 +22,8 @@ const FORMAT = STATE_RECORDS['plan-approval'].version;
 export interface PlanRequest extends Omit<PlanApproval, 'step'> {
   /** The runs whose journals could not be read when the request was made. They cannot have used it. */
   readonly unreadableRuns: readonly string[];
+  /** True if a command has made the request for its round, and not because somebody has asked for it. */
+  readonly isForRound?: true;
 }
 
 export interface RequestPlace {

@@ -11,6 +11,7 @@ import { type ApproverKey, isSignatureOf, readApproverKey } from '../../primitiv
 import type { Entry } from '../journal/entry.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { PlanHead } from '../plans/model.ts';
+import { inWaveOrder } from '../plans/wave-order.ts';
 import { type AcceptedSignature, acceptSignature, type SubmittedSignature } from './signature.ts';
 import {
   type ApprovalGround,
@@ -18,6 +19,7 @@ import {
   type ApprovalRequest,
   DEFAULT_VALID_FOR_MS,
   hasExpired,
+  type ItemFacts,
   newRequest,
   statementText,
   subjectOf,
@@ -182,17 +184,23 @@ export interface RequestOptions {
 
 const NAMED_KEYS = 3;
 
+async function itemFactsOf(journal: Journal): Promise<ItemFacts> {
+  const labels: string[] = [];
+  const waves = new Map<string, string>();
+  for await (const { item } of journal.items()) {
+    const { action, source, label } = item;
+    if (action !== 'move') continue;
+    if (labels.length < NAMED_KEYS) labels.push(label || (source.kind === 'key' ? shownName(source.record) : ''));
+    if (source.kind === 'key' && source.wave) waves.set(source.wave.toLowerCase(), source.wave);
+  }
+  return { labels, waves: inWaveOrder([...waves.values()]) };
+}
+
 /** Writes a request for the approval of a step to the journal. It replaces an earlier request for the same step. */
 export async function requestApproval(step: Step, { journal, generation, now }: RequestOptions): Promise<void> {
   if (step.approval === null) throw new Error(`step ${step.id} needs no approval`);
   const { quorum, validForMs = DEFAULT_VALID_FOR_MS } = step.approval;
-  const labels: string[] = [];
-  for await (const { item } of journal.items()) {
-    if (item.action === 'move')
-      labels.push(item.label || (item.source.kind === 'key' ? shownName(item.source.record) : ''));
-    if (labels.length === NAMED_KEYS) break;
-  }
-  const about = subjectOf(step, journal.head().plan as PlanHead, labels);
+  const about = subjectOf(step, journal.head().plan as PlanHead, await itemFactsOf(journal));
   const request = newRequest({ generation, step: step.id, quorum, validForMs, now, about });
   await journal.append({ kind: 'approval', event: 'requested', ...request });
 }

@@ -9,13 +9,15 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Step } from '../../playbook/model.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { readRegularFile } from '../../primitives/storage/read-file.ts';
 import { writeWholeFile } from '../../primitives/storage/write-file.ts';
 import type { ApprovalSubject } from '../journal/entry.ts';
 import { finalEffectSentences, lastingEffectLines } from '../plans/effects.ts';
+import { finalSentences } from '../plans/final-sentences.ts';
 import { fixedUsageSentences } from '../plans/lost-uses.ts';
-import { hasOwnPlaybook, type PlanHead } from '../plans/model.ts';
+import { hasOwnPlaybook, migrationOf, type PlanHead, stageOf } from '../plans/model.ts';
 import { nounOf, workOf } from '../plans/work.ts';
 
 /** A request for the approval of one step, as the journal stores it. */
@@ -124,15 +126,36 @@ export function effectsToSign(plan: PlanHead): string {
   return text.length > EFFECT_CHARACTERS ? `${text.slice(0, EFFECT_CHARACTERS)}... (the plan has the rest)` : text;
 }
 
-export const lossesToSign = (plan: PlanHead): readonly string[] =>
-  fixedUsageSentences(plan).map((sentence) => `Cannot be undone: ${sentence}`);
+/** Leaves out the sentences that `effectsToSign` has already for one of these plans. */
+export function lossesToSign(sentences: readonly string[], plans: readonly PlanHead[]): readonly string[] {
+  const effects = plans.map(effectsToSign).join(' ');
+  return sentences.filter((each) => !effects.includes(plainAscii(each))).map((each) => `Cannot be undone: ${each}`);
+}
 
-/** `labels` are those of the first items that the plan processes. */
+/** The facts about the items of a run that the head of its plan lacks. */
+export interface ItemFacts {
+  /** The labels of the first items that the plan processes. */
+  readonly labels: readonly string[];
+  /** The waves of all items that it processes. */
+  readonly waves: readonly string[];
+}
+
+const NAMED_WAVES = 10;
+
+function stageText(plan: PlanHead, waves: readonly string[]): string {
+  const named = `, ${waves.length === 1 ? 'wave' : 'waves'} ${namesAndMore(waves, NAMED_WAVES)}`;
+  return `${migrationOf(plan)}${waves.length === 0 ? '' : named}, stage ${stageOf(plan)}`;
+}
+
 export function subjectOf(
-  { target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'approval'>>,
+  { id, target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'id' | 'approval'>>,
   plan: PlanHead,
-  labels: readonly string[] = [],
+  { labels = [], waves = [] }: Partial<ItemFacts> = {},
 ): ApprovalSubject {
+  const isStage = plan.migration !== undefined;
+  // A migration makes the first step of a stage wait. That step may only read, but it releases the whole run.
+  const isOnlyFirst = isStage && !plan.each.some((line) => line.id === id && line.effect !== 'read');
+  const final = isStage ? finalSentences(plan, { namesInputs: false }) : fixedUsageSentences(plan);
   const scope = { inputs: plan.inputs, steps: {} };
   const statement = approval?.statement?.map((part) =>
     typeof part === 'string' ? part : String(part.evaluate(scope)),
@@ -143,19 +166,20 @@ export function subjectOf(
     plan.workingKeys?.sentences ?? [],
     quotedTrust(plan),
     plan.grounds ?? [],
-    lossesToSign(plan),
+    lossesToSign(final, [plan]),
   ].flat();
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
   const fields = {
-    action: ascii(`${target}.${action}`),
+    action: isOnlyFirst ? 'all steps of this run' : ascii(`${target}.${action}`),
     playbook: ascii(`${plan.playbook} (${plan.title})`),
     devices: ascii(devices.join(', ')) || 'none',
     keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${workOf(plan).verbs.will}`,
     ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
   };
   const effects = effectsToSign(plan);
-  const lines = linesToSign(effects === '' ? fields : { ...fields, effects }, sentences);
+  const stage: Readonly<Record<string, string>> = isStage ? { migration: ascii(stageText(plan, waves)) } : {};
+  const lines = linesToSign({ ...stage, ...fields, ...(effects !== '' && { effects }) }, sentences);
   if (sentences.length === 0) return { ...fields, lines };
   return { ...fields, statement: sentences.map(plainAscii).join(' -- '), lines };
 }

@@ -36,6 +36,10 @@ export interface MigrationPlanHead {
   readonly inputs: Readonly<Record<string, string>>;
   /** The tasks that people must do for this migration, in order. Plans from 0.3.1 and earlier have no such list. */
   readonly asks?: readonly string[] | undefined;
+  /** True if a stage stores certificates that are issued after the plan. */
+  readonly awaitsCertificates?: true;
+  /** True for a plan that needs signatures, but would start no run. Nobody is asked to sign it. */
+  readonly isIdle?: true;
   readonly bodyHash: string;
   readonly version: string;
   readonly createdAt: string;
@@ -54,6 +58,8 @@ export interface SavedStage {
   readonly waiting: readonly number[];
   /** Only for sharing, whose keys may not exist yet: the old keys, by `locatorName`. Their new keys are shared. */
   readonly oldKeys?: readonly string[] | undefined;
+  /** Only for certificates: the old keys, by `listedName`, whose successors get their certificates after the plan. */
+  readonly awaitedKeys?: readonly string[] | undefined;
   /** Only for the files of a wave: their keys, by `locatorName`. */
   readonly keysOfFiles?: readonly string[] | undefined;
   readonly plan: Plan;
@@ -88,7 +94,8 @@ export function promisedItems({ plan, waiting }: Pick<SavedStage, 'plan' | 'wait
   return plan.items.filter(({ action, index }) => action === 'move' || indexes.has(index));
 }
 
-export const sizeOf = (stage: SavedStage): number => stage.oldKeys?.length ?? promisedItems(stage).length;
+export const sizeOf = (stage: SavedStage): number =>
+  stage.oldKeys?.length ?? promisedItems(stage).length + (stage.awaitedKeys?.length ?? 0);
 
 export const effectsOfStage = ({ plan, waiting }: SavedStage): readonly string[] => [
   ...lastingEffectLines(plan.head.effects),

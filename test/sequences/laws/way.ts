@@ -72,7 +72,7 @@ export class Way {
       const consent = consents.find(
         (each) => new RegExp(`keyferry migrate.* ${each}`).test(screen) && !this.#consents.includes(each),
       );
-      if (/approval-request|approvalRequest/.test(screen)) {
+      if (/waits for signatures|The plan needs \d|The signatures of the plan|to sign the plan/.test(screen)) {
         const [, run = SAVED_PLAN] = /Run (\S+) waits for signatures/.exec(screen) ?? [];
         await this.#operator.sign('home', run);
       } else if (consent !== undefined) {

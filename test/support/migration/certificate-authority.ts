@@ -8,8 +8,8 @@ import { join } from 'node:path';
 export class CertificateAuthority {
   readonly #dir: string;
 
-  /** `dir` must not exist. */
-  constructor(dir: string) {
+  /** `dir` must not exist. The certificate of the issuer is valid for this many days. */
+  constructor(dir: string, days = 8) {
     this.#dir = dir;
     mkdirSync(dir, { mode: 0o700 });
     const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
@@ -24,11 +24,11 @@ export class CertificateAuthority {
       '-subj',
       '/CN=Root',
       '-days',
-      '9',
+      `${days + 1}`,
     );
     this.#openssl('req', '-new', ...newKey, '-keyout', 'issuer.key', '-out', 'issuer.csr', '-subj', '/CN=Issuer');
     writeFileSync(join(dir, 'ca.ext'), 'basicConstraints=critical,CA:TRUE\n');
-    const signing = ['-CA', 'root.pem', '-CAkey', 'root.key', '-days', '8', '-extfile', 'ca.ext'];
+    const signing = ['-CA', 'root.pem', '-CAkey', 'root.key', '-days', `${days}`, '-extfile', 'ca.ext'];
     this.#openssl('x509', '-req', '-in', 'issuer.csr', ...signing, '-out', 'issuer.pem');
   }
 

@@ -15,6 +15,8 @@ export interface SecretKind {
   readonly id: Buffer;
   readonly type: number;
   readonly value: Buffer;
+  /** True if the key cannot be exported. */
+  readonly isLocked?: boolean;
 }
 
 export interface PairKind {
@@ -26,6 +28,8 @@ export interface PairKind {
   /** DER of the certificates with the id of the pair. */
   readonly certificates: readonly Buffer[];
   readonly hasPublicObject: boolean;
+  /** True if the private key cannot be exported. */
+  readonly isLocked?: boolean;
 }
 
 export function aSecret(label: string, type: number, bytes: number): SecretKind {
@@ -85,7 +89,7 @@ export function write(module: PlainModule, session: Handle, object: SecretKind |
   const hidden: Template = [
     [CK.PRIVATE, true],
     [CK.SENSITIVE, true],
-    [CK.EXTRACTABLE, true],
+    [CK.EXTRACTABLE, object.isLocked !== true],
   ];
   if (object.kind === 'secret') {
     const isGeneric = object.type === KEY.GENERIC_SECRET;

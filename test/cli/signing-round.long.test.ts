@@ -1,0 +1,212 @@
+/** A round of signatures takes three commands: the one that stops, `approve`, and the one that goes on. */
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { nextOn } from '../support/migration/screen-follower.ts';
+import { setClock } from '../support/migration/set-clock.ts';
+import { signFile } from '../support/migration/sign-file.ts';
+
+class Office extends MigrationFixture {
+  static async withWaves(): Promise<Office> {
+    const office = new Office();
+    await office.fill('app-', 3);
+    office.write('keys.csv', 'label,wave\napp-0001,pilot\napp-0002,1\napp-0003,1\n');
+    office.describe('keys: keys.csv\napproval: { quorum: 2 }\ninputs: { wrapping_bits: 2048 }');
+    return office;
+  }
+
+  /** Returns all that the command has printed. */
+  async type(code: number, command: string | undefined): Promise<string> {
+    const answer = /^(migrate|retire|run) /.test(command ?? '') ? ['--yes'] : [];
+    const said = await this.keyferry(...(command ?? '').split(' '), ...answer);
+    expect(said.code, `${command}\n${said.stdout}${said.stderr}`).toBe(code);
+    return said.stderr + said.stdout;
+  }
+
+  signIn(folder: string, name: string, key = name): void {
+    signFile(this.dir, { key: `${key}.key`, file: `${folder}/${name}.txt`, signature: `${folder}/${name}.sig` });
+  }
+
+  /** Both approvers sign the texts that the screen names. Returns the screen of the command that it suggests. */
+  async signRound(screen: string): Promise<string> {
+    for (const name of ['anna', 'bert']) this.signIn(folderOn(screen), name);
+    return await this.type(0, nextOn(screen));
+  }
+
+  textOn(screen: string): string {
+    return readFileSync(join(this.dir, folderOn(screen), 'anna.txt'), 'utf8').replaceAll(/\s+/g, ' ');
+  }
+}
+
+const folderOn = (screen: string): string => dirname(/-out (\S+\.sig) /.exec(screen)?.[1] ?? '');
+
+const STARTS = [
+  { subject: 'a saved plan', code: 0, command: 'migrate --wave pilot --out pilot.plan', days: 8 },
+  { subject: 'a run of a migration', code: 4, command: 'migrate --wave pilot', days: 2 },
+];
+
+describe.each(STARTS)('the round for $subject', ({ code, command, days }) => {
+  async function begin() {
+    const office = await Office.withWaves();
+    const screen = await office.type(code, command);
+    return { office, screen, folder: folderOn(screen), approve: nextOn(screen) };
+  }
+
+  test('takes three commands, and its text names the wave and what cannot be undone', async () => {
+    const { office, screen, folder } = await begin();
+    expect(readdirSync(join(office.dir, folder))).toEqual(['anna.txt', 'bert.txt']);
+    expect(office.textOn(screen)).toMatch(/leave, wave pilot.* 1 (key|of 1) will move/);
+    expect(office.textOn(screen)).toContain('Cannot be undone: The copy of 1 key can never be exported again.');
+    expect(office.textOn(screen)).not.toMatch(/report-certificates|-i extractable/);
+    expect(nextOn(await office.type(0, 'survey'))).toBe(nextOn(screen));
+    await office.type(0, nextOn(await office.signRound(screen)));
+    expect(await office.labels('target')).toEqual(['app-0001']);
+  });
+
+  test('waits while a signature is missing, and may be repeated at any time', async () => {
+    const { office, folder, approve } = await begin();
+    rmSync(join(office.dir, 'to-sign'), { recursive: true });
+    expect(folderOn(await office.type(4, approve))).toBe(folder);
+    office.signIn(folder, 'anna');
+    for (const _time of [1, 2]) {
+      const screen = await office.type(4, approve);
+      expect(screen).toMatch(/1 more approver must sign by .* anna has signed\./);
+      expect(screen).not.toContain('anna.key');
+    }
+    office.signIn(folder, 'bert');
+    const next = nextOn(await office.type(0, `approve ${folder}`));
+    expect(nextOn(await office.type(0, approve))).toBe(next);
+    expect(await office.labels('target')).toEqual([]);
+    await office.type(0, next);
+  });
+
+  test('refuses a wrong signature, keeps the good one, and takes the corrected one', async () => {
+    const { office, folder, approve } = await begin();
+    office.signIn(folder, 'bert');
+    const text = readFileSync(join(office.dir, folder, 'anna.txt'), 'utf8');
+    const mistakes = [
+      () => office.signIn(folder, 'anna', 'bert'),
+      () => office.write(`${folder}/anna.sig`, ''),
+      () => copyFileSync(join(office.dir, folder, 'bert.sig'), join(office.dir, folder, 'anna.sig')),
+      () => {
+        office.write(`${folder}/anna.txt`, text.replace('pilot', 'other'));
+        office.signIn(folder, 'anna');
+      },
+    ];
+    office.write(`${folder}/carl.sig`, 'x');
+    for (const mistake of mistakes) {
+      mistake();
+      const screen = await office.type(2, approve);
+      expect(screen).toContain(`${folder}/anna.sig: The approval of anna was refused`);
+      expect(screen).toContain('bert has signed.');
+      expect(screen).toContain('carl.sig was not used');
+    }
+    // The altered text has been replaced by the true one.
+    office.signIn(folder, 'anna');
+    await office.type(0, nextOn(await office.type(0, approve)));
+  });
+
+  test('gets a new folder when its request has expired, and the old signatures do not count there', async () => {
+    const { office, folder, approve } = await begin();
+    for (const name of ['anna', 'bert']) office.signIn(folder, name);
+    setClock(days);
+    const screen = await office.type(4, approve);
+    expect(screen).toContain('This is a new request');
+    expect(folderOn(screen)).not.toBe(folder);
+    copyFileSync(join(office.dir, folder, 'anna.sig'), join(office.dir, folderOn(screen), 'anna.sig'));
+    expect(await office.type(2, approve)).toMatch(/refused: .*expired/);
+    await office.type(0, nextOn(await office.signRound(screen)));
+  });
+
+  test('accepts the texts of approval-request, and single signatures', async () => {
+    const { office, screen, folder, approve } = await begin();
+    const { requests } = await office.json<{ requests: { file: string }[] }>(0, 'approval-request', '--out', 'mail');
+    const [{ file = '' } = {}] = requests;
+    signFile(office.dir, { key: 'anna.key', file, signature: `${file}.sig` });
+    expect(await office.type(4, `${approve} --signature mail`)).toContain('anna has signed.');
+    office.signIn(folderOn(screen), 'bert');
+    await office.type(2, `${approve} --as bert`);
+    await office.type(0, nextOn(await office.type(0, `${approve} --as bert --signature ${folder}/bert.sig`)));
+  });
+
+  test('keeps its exit code if the folder cannot be written', async () => {
+    const office = await Office.withWaves();
+    office.write('to-sign', '');
+    const screen = await office.type(code, command);
+    expect(screen).toContain('The texts for the approvers were not written.');
+    rmSync(join(office.dir, 'to-sign'));
+    await office.signRound(await office.type(4, nextOn(screen)));
+  });
+});
+
+test('the second wave has its own plan and folder, and takes no signature of the first', async () => {
+  const office = await Office.withWaves();
+  const first = await office.type(0, nextOn(await office.type(0, 'migrate --dry-run')));
+  const next = nextOn(await office.type(0, nextOn(await office.signRound(first))));
+  expect(next).toBe('migrate --wave 1 --out 1.plan');
+  const second = await office.type(0, next);
+  expect(await office.type(4, 'approve')).toContain('2 approvers must sign');
+  expect(await office.type(2, `approve ${folderOn(first)}`)).toContain('it matches no request to anna for this plan');
+  expect(await office.type(4, 'migrate 1.plan')).toContain(folderOn(second));
+  await office.type(0, nextOn(await office.signRound(second)));
+  expect(await office.labels('target')).toEqual(['app-0001', 'app-0002', 'app-0003']);
+});
+
+test('approval-request still gives a plan the days that people ask for', async () => {
+  const office = await Office.withWaves();
+  await office.type(0, 'migrate --wave pilot --out pilot.plan');
+  await office.type(0, 'approval-request pilot.plan --days 30');
+  await office.sign('pilot.plan');
+  setClock(20);
+  await office.type(0, 'migrate pilot.plan');
+});
+
+test('a single playbook writes its texts too', async () => {
+  const office = await Office.withWaves();
+  await office.type(0, 'run to-hsm -i prefix=app- -i wrapping_bits=2048');
+  for (const playbook of ['1-stop-encrypting', '2-stop-decrypting'])
+    await office.type(0, `run retire-keys-${playbook} -i prefix=app-`);
+  setClock(31);
+  const args = ['run', 'retire-keys-3-destroy', '-i', 'prefix=app-', '-i', 'elsewhere=nothing, says Anna', '--yes'];
+  const { code, stdout, stderr } = await office.keyferry(...args);
+  expect([code, stderr.includes('approval-request')]).toEqual([4, false]);
+  await office.type(0, nextOn(await office.signRound(stdout)));
+  expect(await office.labels('source')).toEqual([]);
+});
+
+describe('the signed plan of a wave', () => {
+  async function withPairs(inputs: string): Promise<Office> {
+    const office = new Office();
+    await office.fill('web-', 3, { type: 'ec-p256', isExportable: false });
+    office.write('keys.csv', 'label,wave\nweb-0001,1\nweb-0002,1\nweb-0003,2\n');
+    office.describe(`keys: keys.csv\napproval: { quorum: 2 }\n${inputs}`);
+    return office;
+  }
+
+  test('stores its certificates whenever they arrive, and none of another wave', async () => {
+    const office = await withPairs('');
+    for (const wave of [2, 1]) {
+      const screen = await office.type(0, `migrate --wave ${wave} --out ${wave}.plan`);
+      expect(office.textOn(screen)).toMatch(/The certificates of \d successors? are still to be issued/);
+      expect(nextOn(await office.type(4, nextOn(await office.signRound(screen))))).toBe(`migrate ${wave}.plan`);
+    }
+    expect(nextOn(await office.type(0, 'overview'))).toBe('migrate 1.plan');
+    office.certify();
+    const late = join(office.dir, 'late');
+    mkdirSync(late);
+    const move = (name: string, from: string, to: string): void => {
+      copyFileSync(join(office.dir, from, name), join(office.dir, to, name));
+      rmSync(join(office.dir, from, name));
+    };
+    move('web-0002.csr.pem', 'certificates', 'late');
+    const stored = async (code: number, plan: string) =>
+      (await office.migrate(code, plan)).stages.flatMap(({ run, summary }) => (run ? summary.move : []));
+    expect(await stored(4, '1.plan')).toEqual([1]);
+    move('web-0002.csr.pem', 'late', 'certificates');
+    expect(await stored(4, '1.plan')).toEqual([1]);
+    expect(await stored(4, '2.plan')).toEqual([1]);
+    expect(readdirSync(join(office.dir, 'to-sign'))).toHaveLength(2);
+    expect(existsSync(join(office.dir, '1-2.plan'))).toBe(false);
+  });
+});
