@@ -54,6 +54,11 @@ const KEYS = [
 ] as const;
 const SHEET = ['--sheet <NAME>', 'the sheet that has the list, if --keys names a workbook'] as const;
 export const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
+const SHOWN_OWNER = [
+  '--owner <NAME>',
+  'show only the objects that have this name in the column "owner" of the list of keys; "" shows those without one',
+] as const;
+const SHOWN_WAVE = ['--wave <NAME>', 'show only the objects of this wave; "" shows those without one'] as const;
 const WAVE = [
   '--wave <NAME>',
   'work only on the keys that have this name in the column "wave" of the list of keys',
@@ -443,6 +448,8 @@ export function addRecordCommands(program: Command, shell: Shell): void {
       'Where does the whole migration stand? Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the state directory, so only check says whether the device can go.',
     )
     .option('--items', 'list all keys', false)
+    .option(...SHOWN_OWNER)
+    .option(...SHOWN_WAVE)
     .addOption(
       new Option('--format <FORMAT>', 'write the overview as a page to read, print and sign').choices(['html']),
     )
@@ -507,7 +514,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .description(
       'Can the old device go? Reads the devices as they are now, and compares every object of the old one by material, usage and restrictions. It needs no run, so it ' +
         'also checks keys that other tools have moved. Runs add what devices cannot show: successors, files and receipts. Changes nothing on ' +
-        'the devices, and records the result.\nExit code 0 only if every object has another way or is left behind by a decision, else 5.',
+        'the devices, and records the result.\nExit code 0 only if every object has another way or is left behind by a decision, else 5. With --owner or --wave, that still concerns all objects.',
     )
     .argument('[OLD]', 'the name of the old device in the devices file; by default, the migration names the devices')
     .argument('[NEW...]', 'the devices that have its keys now')
@@ -521,6 +528,8 @@ export function addRecordCommands(program: Command, shell: Shell): void {
       'write a table for --leave that lists the objects which still need the old device; you fill in "by" and "reason"',
     )
     .option('--items', 'list all objects', false)
+    .option(...SHOWN_OWNER)
+    .option(...SHOWN_WAVE)
     .option('--verbose', 'show all reasons, notes and tasks; a terminal otherwise gets a short form', false)
     .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its way on')
     .option(
@@ -544,11 +553,18 @@ export function addRecordCommands(program: Command, shell: Shell): void {
       ).choices(['csv', 'json', 'html', 'mapping', 'env']),
     )
     .option('-o, --out <FILE>', 'write to a file; replaces an earlier report')
-    .option('--all', 'report the latest state of each key from all runs', false)
+    .option(
+      '--all',
+      'report the latest state of each key from all runs; --owner and --wave imply this unless you name a run',
+      false,
+    )
+    .option(...SHOWN_OWNER)
+    .option(...SHOWN_WAVE)
     .addHelpText(
       ...example(
         'keyferry report --format html --out friday.html',
         'keyferry report --all --format html --out keys.html',
+        'keyferry report --owner Payments --out payments.html',
         `keyferry report ${RUN} --format csv > friday.csv`,
       ),
     )

@@ -8,7 +8,7 @@ const INPUTS = [...CALL, 'inputs', 'concurrency'] as const;
 const PLAYBOOK = [...INPUTS, 'roles'] as const;
 const MIGRATION = [...INPUTS, 'wave', 'dryRun', 'confirm'] as const;
 
-export type Method = 'openSession' | Exclude<keyof Session, 'status' | 'report' | 'approve'>;
+export type Method = 'openSession' | Exclude<keyof Session, 'status' | 'approve'>;
 
 const OPTIONS: Readonly<Record<Method, readonly string[]>> = {
   openSession: ['devices', 'home', 'journal', 'env', 'askSecret', 'onNotice'],
@@ -21,7 +21,8 @@ const OPTIONS: Readonly<Record<Method, readonly string[]>> = {
   cancel: PLAYBOOK,
   rollback: [...PLAYBOOK, 'confirm'],
   verify: CALL,
-  check: [...CALL, 'leave', 'inputs', 'explain', 'withoutComputer'],
+  check: [...CALL, 'leave', 'inputs', 'explain', 'withoutComputer', 'owner', 'wave'],
+  report: ['owner', 'wave'],
   survey: CALL,
   approvalRequest: ['days'],
   evidence: ['out', 'key', 'run', 'signal'],
@@ -36,6 +37,7 @@ const RESTRAINING: readonly string[] = [
   'keys',
   'sheet',
   'wave',
+  'owner',
   'leave',
   'expectDigest',
   'confirm',
@@ -44,7 +46,16 @@ const RESTRAINING: readonly string[] = [
 ];
 
 /** These methods change no device, so no option can hold them back. */
-const READING: readonly Method[] = ['plan', 'verify', 'check', 'survey', 'approvalRequest', 'evidence', 'runs'];
+const READING: readonly Method[] = [
+  'plan',
+  'verify',
+  'check',
+  'survey',
+  'approvalRequest',
+  'evidence',
+  'runs',
+  'report',
+];
 
 /** Throws `usage`. An option without a value, and `dryRun: false`, ask for nothing. */
 export function requireKnownOptions(method: Method, options: object): void {

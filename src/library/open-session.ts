@@ -2,8 +2,8 @@
 
 import { resolve } from 'node:path';
 import type { Caller, SessionOptions } from '../operations/caller.ts';
-import { checkOldDevice } from '../operations/migration/check/check-old-device.ts';
 import { checkJson } from '../operations/migration/check/check-report.ts';
+import { checkWithFilter } from '../operations/migration/check/filtered-check.ts';
 import { type MigrationCallbacks, migrate } from '../operations/migration/migrate.ts';
 import type { MigrationResult } from '../operations/migration/result.ts';
 import { retire } from '../operations/migration/retire.ts';
@@ -16,6 +16,7 @@ import { otherHomeOf, secondHomeNotice } from '../operations/project/named-migra
 import { readPlaybook } from '../operations/project/named-playbook.ts';
 import { readDevices } from '../operations/project/read-devices.ts';
 import { isMigrationFile, readMigrations, USUAL_MIGRATION } from '../operations/project/read-migration.ts';
+import { readOwners } from '../operations/project/read-owners.ts';
 import { readRun, recordOf } from '../operations/project/read-run.ts';
 import { withDatabase } from '../operations/project/shared-database.ts';
 import type { ComparedItem, MigrationDocument, RollbackDocument } from '../operations/report/documents.ts';
@@ -31,6 +32,7 @@ import { keysToRetry } from '../operations/runs/retry-run.ts';
 import { nothingToRollBack, owesManifest, rollbackJson, withRollback } from '../operations/runs/roll-back-run.ts';
 import { start } from '../operations/runs/start-run.ts';
 import { readRunRecord } from '../operations/status/run-record.ts';
+import { isFiltering } from '../operations/status/view-filter.ts';
 import { keepSalts } from '../plan/saved/kept-salts.ts';
 import { writePlanFile } from '../plan/saved/plan-file.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
@@ -207,13 +209,13 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       }),
     check: (old, others, given = {}) =>
       call(given, async ({ caller }, options) => {
-        const { leave, explain, withoutComputer } = given;
+        const { leave, explain, withoutComputer, owner, wave } = given;
         if (explain !== undefined && typeof explain !== 'string')
           throw new KeyferryError('usage', 'explain must be the label or id of an object; nothing was done.');
-        const checked = await checkOldDevice(
+        const checked = await checkWithFilter(
           caller,
           { old, others },
-          { ...options, leave, explain, withoutComputer, obstacleOf: 'read' },
+          { ...options, leave, explain, withoutComputer, owner, wave, obstacleOf: 'read' },
         );
         const { report, unusedRows, explained } = checked;
         return asJson({
@@ -241,12 +243,15 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
         const record = await recordOf(home, await findRun(home, name));
         return asJson(statusJson(await withoutLeftApprovers(record, options)));
       }),
-    report: (name) =>
-      call({}, async () =>
-        readRun(home, await findRun(home, name), (stored, isOwned) =>
-          parsed(jsonReport(readRunRecord(stored, isOwned))),
-        ),
-      ),
+    report: (name, { owner, wave } = {}) =>
+      call({}, async () => {
+        const run = await findRun(home, name);
+        const { view } = isFiltering({ owner, wave }) ? await readOwners({ home, owner, wave }) : {};
+        return await readRun(home, run, (stored, isOwned) => {
+          const record = readRunRecord(stored, isOwned);
+          return parsed(jsonReport(view?.record(record) ?? record));
+        });
+      }),
   });
 }
 
@@ -266,6 +271,7 @@ const OPTIONS_AT = {
   approvalRequest: 1,
   evidence: 0,
   runs: 0,
+  report: 1,
 } as const satisfies Record<Exclude<Method, 'openSession'>, number>;
 
 function withOptionsChecked(session: Session): Session {

@@ -69,6 +69,13 @@ export interface KeyListOptions {
   readonly wave?: string;
 }
 
+/** These options only narrow what a document shows. The empty text selects the objects without an owner or a wave. */
+export interface ViewOptions {
+  /** A name in the column `owner` of the list of keys. */
+  readonly owner?: string;
+  readonly wave?: string;
+}
+
 /** For `plan`. */
 export interface PlanOptions extends PlaybookOptions, KeyListOptions {
   /** Writes the plan to this new file, which `run` takes in place of a playbook. */
@@ -217,6 +224,7 @@ export interface Session {
     old: string,
     others: readonly string[],
     options?: CallOptions &
+      ViewOptions &
       Pick<PlaybookOptions, 'inputs'> & {
         readonly leave?: string;
         readonly explain?: string;
@@ -232,5 +240,5 @@ export interface Session {
   /** The newest run comes first. */
   runs(options?: { readonly unfinished?: boolean }): Promise<readonly ListedRun[]>;
   status(run: string): Promise<StatusDocument>;
-  report(run: string): Promise<ReportDocument>;
+  report(run: string, options?: ViewOptions): Promise<ReportDocument>;
 }

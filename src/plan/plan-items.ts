@@ -18,7 +18,7 @@ import { type CountedDifference, itemName, type PlanHead, type PlanItem } from '
 import { AMBIGUOUS, type Candidate, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
-import { DifferenceCounter, lostUseNote } from './forecast/differences.ts';
+import { DifferenceCounter, lossesByUsage, lostUseNote } from './forecast/differences.ts';
 import { missedHalves, publicKeyNotes, withPublicKeys } from './retirement/public-halves.ts';
 import type { Pin } from './saved/pin.ts';
 import { lacksNamedKey, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
@@ -124,9 +124,12 @@ export async function planItems(
 }
 
 /** The note is routine, because "Cannot be undone" sums up these losses. */
-function noteLostUses({ action, differences, notes, routineNotes }: Draft): void {
+function noteLostUses(draft: Draft): void {
+  const { action, differences, notes, routineNotes } = draft;
   const note = action === 'move' ? lostUseNote(differences) : undefined;
-  if (note !== undefined) routineNotes.push(notes.push(note) - 1);
+  if (note === undefined) return;
+  routineNotes.push(notes.push(note) - 1);
+  draft.lacks = lossesByUsage(differences).map(({ attribute }) => attribute);
 }
 
 function planItem({ key, label, problem, place, source }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {

@@ -7,7 +7,7 @@ async function pageOf(fixture: MigrationFixture) {
   const { stdout: page } = await fixture.keyferry('overview', '--format', 'html');
   return {
     page,
-    headline: /<h1>(.*)<\/h1>/.exec(page)?.[1],
+    headline: /<h1>Migration leave, from source to target: (.*)<\/h1>/.exec(page)?.[1],
     stages: [...page.matchAll(/<\/b> <strong>(\d+)/g)].map(([, many]) => Number(many)),
   };
 }

@@ -97,6 +97,6 @@ test('the screens, the signed text and the evidence count the same grounds', asy
   await fixture.retire(0, 3, '--skip-wait');
   await fixture.migrate(0);
   const after = await page('after');
-  expect(after).toContain(`${line}</li>`);
+  expect(after).toContain(`${line.replace('This', 'has destroyed 3 keys. That destruction')}</li>`);
   expect(after.match(/has tried no application/g)).toHaveLength(1);
 });

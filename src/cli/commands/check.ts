@@ -2,9 +2,12 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { checkOldDevice } from '../../operations/migration/check/check-old-device.ts';
+import { checkWithFilter } from '../../operations/migration/check/filtered-check.ts';
 import { usualMigration } from '../../operations/project/find-project.ts';
 import { recordMigration, USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
+import type { FilteredView } from '../../operations/status/filtered-view.ts';
+import { findMigration } from '../../operations/status/followed-migration.ts';
+import type { FilterOptions } from '../../operations/status/view-filter.ts';
 import { type Migration, readMigration } from '../../playbook/migration-file.ts';
 import { keys } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -15,7 +18,7 @@ import { createScreen, type Screen } from '../terminal/screen.ts';
 import { showCheck } from '../views/check-view.ts';
 import { findStanding, showStanding } from '../views/next-view.ts';
 
-export interface CheckOptions {
+export interface CheckOptions extends FilterOptions {
   readonly leave?: string;
   readonly writeLeave?: string;
   readonly explain?: string;
@@ -45,8 +48,12 @@ export async function check(
   const screen = createScreen(shell.io);
   const own = migration ?? usualMigration(options);
   const isOfMigration = own?.from === names.old && names.others.includes(own.to);
-  const canGo = await checkAndShow(shell, screen, { names, migration }, { ...options, isOfMigration });
-  if (isOfMigration && !options.json) await showStanding(screen, await findStanding(options), options);
+  const { canGo, view } = await checkAndShow(shell, screen, { names, migration }, { ...options, isOfMigration });
+  if (isOfMigration && !options.json) {
+    const followed = view && findMigration(view.ledger, { file: options.migration });
+    const standing = view === undefined ? await findStanding(options) : followed && view.standing(followed);
+    await showStanding(screen, standing, options);
+  }
   return canGo ? 0 : 5;
 }
 
@@ -61,9 +68,9 @@ async function checkAndShow(
   screen: Screen,
   { names, migration }: Subject,
   options: CommonOptions & CheckOptions & { readonly isOfMigration: boolean },
-): Promise<boolean> {
+): Promise<{ readonly canGo: boolean; readonly view: FilteredView | undefined }> {
   const { writeLeave } = options;
-  const { report, objects, unusedRows, explained } = await checkOldDevice(shell, names, {
+  const { report, objects, unusedRows, explained, view } = await checkWithFilter(shell, names, {
     ...options,
     migrationFile: migration?.file,
     obstacleOf: 'read',
@@ -75,11 +82,11 @@ async function checkAndShow(
     await writeFile(writeLeave, leaveCsv(objects), { flag: 'wx' }).catch((error: unknown) => {
       throw fileError(error, `${writeLeave} cannot be written`);
     });
-    const rows = `${writeLeave} lists ${keys(report.open, 'object')}.`;
+    const rows = `${writeLeave} lists ${keys(report.filter?.open ?? report.open, 'object')}.`;
     if (!options.json)
       await screen.note(
         escapeControls(`${rows} Fill in by and reason for those that stay behind, and delete the other rows.`),
       );
   }
-  return report.canGo;
+  return { canGo: report.canGo, view };
 }

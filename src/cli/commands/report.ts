@@ -3,12 +3,19 @@
  * gets a summary unless it asks for a format. The command needs only the journals.
  */
 
-import { allRunsIn, migrationPageIn, overviewIn } from '../../operations/migration/evidence/read-overview.ts';
+import {
+  type CollectedRuns,
+  migrationPageIn,
+  overviewIn,
+  readAllRuns,
+} from '../../operations/migration/evidence/read-overview.ts';
 import { findRun, shortName } from '../../operations/project/find-run.ts';
+import { readOwners } from '../../operations/project/read-owners.ts';
 import { withRecord } from '../../operations/project/read-run.ts';
-import type { AllRuns } from '../../operations/report/all-runs.ts';
+import { allRunsCsv, allRunsJson } from '../../operations/report/all-runs.ts';
 import type { Mappings } from '../../operations/report/mapping.ts';
-import type { RunRecord } from '../../operations/status/run-record.ts';
+import type { FilteredRecord, FilteredView } from '../../operations/status/filtered-view.ts';
+import { type FilterNotice, type FilterOptions, isFiltering } from '../../operations/status/view-filter.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { judgeByStart, writeOutput } from '../output-file.ts';
@@ -21,8 +28,8 @@ export type ReportFormat = 'csv' | 'json' | 'html' | 'mapping' | 'env';
 
 interface Format {
   /** `home`: the folder with the other runs. */
-  readonly one: (record: RunRecord, home: string) => AsyncIterable<string>;
-  readonly all: (runs: AllRuns, home: string) => AsyncIterable<string>;
+  readonly one: (record: FilteredRecord, home: string, view?: FilteredView) => AsyncIterable<string>;
+  readonly all: (runs: CollectedRuns, home: string) => AsyncIterable<string>;
   readonly start: string;
 }
 
@@ -33,12 +40,12 @@ interface Format {
 const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean, screen: Screen) => Promise<Format>>> = {
   csv: async () => ({
     one: (await import('../../operations/report/csv.ts')).csvReport,
-    all: (await import('../../operations/report/all-runs.ts')).allRunsCsv,
+    all: ({ all }) => allRunsCsv(all),
     start: 'run,key,label,',
   }),
   json: async () => ({
     one: (await import('../../operations/report/json.ts')).jsonReport,
-    all: (await import('../../operations/report/all-runs.ts')).allRunsJson,
+    all: ({ all }) => allRunsJson(all),
     start: '{"run',
   }),
   html: async () => ({
@@ -62,17 +69,17 @@ const FORMATS: Readonly<Record<ReportFormat, (isJson: boolean, screen: Screen) =
  * The page of a run also says what the whole migration still needs. Otherwise people would read "Nothing." while keys
  * stay behind.
  */
-async function* pageOfRun(record: RunRecord, home: string): AsyncIterable<string> {
+async function* pageOfRun(record: FilteredRecord, home: string, view?: FilteredView): AsyncIterable<string> {
   const { htmlReport } = await import('../../operations/report/html.ts');
-  yield* htmlReport(record, { whole: await overviewIn(home) });
+  yield* htmlReport(record, { whole: view?.overview() ?? (await overviewIn(home)) });
 }
 
 async function mappingFormat(write: (mappings: Mappings) => AsyncIterable<string>, start: string): Promise<Format> {
   const { mappingsOf } = await import('../../operations/report/mapping.ts');
-  return { one: (record) => write(mappingsOf(record)), all: ({ mappings }) => write(mappings), start };
+  return { one: (record) => write(mappingsOf(record)), all: ({ all }) => write(all.mappings), start };
 }
 
-export interface ReportOptions {
+export interface ReportOptions extends FilterOptions {
   readonly format?: ReportFormat;
   readonly out?: string;
   readonly all: boolean;
@@ -89,28 +96,36 @@ export async function report(
   await warnAboutName(shell, out, format === 'mapping' && options.json ? 'json' : format);
   const { one, all, start } = await FORMATS[format](options.json, screen);
   const isSummary = shell.io.stdout.isTerminal && !options.json && (options.format ?? out) === undefined;
-  const write = async (lines: AsyncIterable<string>, what: string): Promise<void> => {
+  const write = async (lines: AsyncIterable<string>, what: string, filter?: FilterNotice): Promise<void> => {
+    // A CSV file has no place for this sentence.
+    if (filter !== undefined && !options.json) await screen.note(escapeControls(filter.sentence));
     if (out === undefined) return await resultLines(screen, lines);
     const formats = await Promise.all(Object.values(FORMATS).map((load) => load(false, screen)));
     const starts = formats.map((each) => each.start);
     const aboutCopy = await writeOutput(out, lines, () => judgeByStart(out, start, starts));
     await screen.note(`Report of ${what} written to ${out}${aboutCopy}`);
   };
-  if (options.all) {
+  // The newest run has only some of an owner's keys, or none.
+  if (options.all || (requestedRun === undefined && isFiltering(options))) {
     if (requestedRun !== undefined)
       throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
     if (isSummary) {
       await findRun(options.home);
-      await (await import('../views/report-view.ts')).showSummaryOfAll(screen, await overviewIn(options.home));
+      await (await import('../views/report-view.ts')).showSummaryOfAll(screen, await overviewIn(options.home, options));
       return 0;
     }
-    const runs = await allRunsIn(options.home, options.format === 'mapping' || options.format === 'env');
-    await write(all(runs, options.home), quantity(runs.records.length, 'run'));
+    // An owner can get a page before the first run, if a check has seen the keys.
+    if (format !== 'html' || !isFiltering(options)) await findRun(options.home);
+    const runs = await readAllRuns(options, format === 'mapping' || format === 'env');
+    await write(all(runs, options.home), quantity(runs.all.records.length, 'run'), runs.all.filter);
     return 0;
   }
   const run = await findRun(options.home, requestedRun);
-  await withRecord(options.home, run, async (record) => {
-    if (!isSummary) return await write(one(record, options.home), `run ${run}`);
+  const { home, owner, wave } = options;
+  const { view } = isFiltering(options) ? await readOwners({ home, owner, wave }) : {};
+  await withRecord(home, run, async (whole) => {
+    const record: FilteredRecord = view?.record(whole) ?? whole;
+    if (!isSummary) return await write(one(record, home, view), `run ${run}`, record.filter);
     await (await import('../views/report-view.ts')).showSummary(screen, record, await shortName(options.home, run));
   });
   return 0;

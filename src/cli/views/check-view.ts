@@ -66,6 +66,7 @@ async function showText(screen: Screen, report: CheckReport, listed: Listed): Pr
   const { head, canGo, sentence, groups, problems } = report;
   const { rows, unusedRows, items } = listed;
   await screen.result((canGo ? styles.green : styles.red)(escapeControls(sentence)));
+  if (report.filter !== undefined) await screen.result(styles.yellow(escapeControls(report.filter.sentence)));
   for (const line of canGo ? groundsInWords(head.grounds) : []) await screen.result(escapeControls(line));
   if (canGo && head.grounds?.statements) await screen.result(WHAT_A_STATEMENT_IS);
   const { simulated = [] } = head;

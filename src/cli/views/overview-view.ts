@@ -45,6 +45,7 @@ const SHOWN_LABELS = 5;
 async function showText(screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> {
   const { styles, width } = screen;
   const { concerns, knowledge, next, runs, sentence, total, standing } = overview;
+  if (overview.filter !== undefined) await screen.result(styles.yellow(escapeControls(overview.filter.sentence)));
   await screen.result(`${styles.bold(escapeControls(sentence))} ${styles.dim(`(after ${quantity(runs, 'run')})`)}`);
   if (total > 0) {
     await resultLines(screen, [

@@ -25,12 +25,14 @@ path { fill: none; stroke: #5b6678; } marker path { fill: #5b6678; }`;
 const MARK_STYLE = `
 .step.marked { fill: #fff6e0; stroke: #d99a1c; stroke-width: 3; } .mark { fill: #8a4b00; font-weight: 600; font-size: 13px; }`;
 
-/**
- * Returns the effect that decides the colour of a step. A step that deletes only the run's own wrapping keys does not
- * get the colour for deletion.
- */
-const effectOf = (step: Step, playbook: Playbook): string =>
-  step.spec.effect === 'destroy' && deletesOnlyTemporaryObjects(step, playbook) ? '' : step.spec.effect;
+/** A step that deletes only the run's own wrapping keys must not look like one that destroys the user's keys. */
+const isCleanUp = (step: Step, playbook: Playbook): boolean =>
+  step.spec.effect === 'destroy' && deletesOnlyTemporaryObjects(step, playbook);
+
+function textOf(step: Step, playbook: Playbook): string {
+  const approvals = step.approval === null ? '' : ` (${step.approval.quorum} approvals)`;
+  return `${step.action}${isCleanUp(step, playbook) ? ': a temporary key' : ''}${approvals}`;
+}
 
 interface Column {
   readonly name: string;
@@ -78,8 +80,8 @@ export function playbookPicture(playbook: Playbook, marks?: ReadonlyMap<string, 
       const mark = step.block === 'each' ? marks?.get(step.id) : undefined;
       const more = mark === undefined ? 0 : MARK;
       parts.push(
-        html`<rect class="step ${effectOf(step, playbook)}${mark === undefined ? '' : ' marked'}" x="${middle - BOX.width / 2}" y="${y}" width="${BOX.width}" height="${BOX.height + more}" rx="6"/>
-<text x="${middle}" y="${y + 20}" text-anchor="middle">${step.action}${step.approval === null ? '' : ` (${step.approval.quorum} approvals)`}</text>`,
+        html`<rect class="step ${isCleanUp(step, playbook) ? '' : step.spec.effect}${mark === undefined ? '' : ' marked'}" x="${middle - BOX.width / 2}" y="${y}" width="${BOX.width}" height="${BOX.height + more}" rx="6"/>
+<text x="${middle}" y="${y + 20}" text-anchor="middle">${textOf(step, playbook)}</text>`,
       );
       y += more;
       if (mark !== undefined)

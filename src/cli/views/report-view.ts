@@ -1,7 +1,9 @@
 /** Shows the summary that `report` gives on a terminal. It fits on one screen, and says how to get the whole report. */
 
+import type { FilteredRecord } from '../../operations/status/filtered-view.ts';
 import type { Overview } from '../../operations/status/overview.ts';
 import { type RunRecord, retryable, shownOutcomeOf, verificationsOf } from '../../operations/status/run-record.ts';
+import { type FilterNotice, filterArguments } from '../../operations/status/view-filter.ts';
 import { count, duration, quantity, time } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { isAlreadyThere, type StoredItem } from '../../records/journal/journal.ts';
@@ -61,16 +63,20 @@ const firstOf = (lines: readonly string[]): readonly string[] =>
 const simulatedLines = (names: readonly string[], { styles }: Screen): readonly string[] =>
   names.length === 0 ? [] : [styles.yellow(`SIMULATED: ${escapeControls(names.join(', '))}`)];
 
+const filterLines = (filter: FilterNotice | undefined, { styles }: Screen): readonly string[] =>
+  filter === undefined ? [] : [styles.yellow(escapeControls(filter.sentence))];
+
 /** `name` is the name of the run in suggested commands. */
-export async function showSummary(screen: Screen, record: RunRecord, name: string): Promise<void> {
+export async function showSummary(screen: Screen, record: FilteredRecord, name: string): Promise<void> {
   const { styles } = screen;
-  const { run, plan, state, counts, devices } = record;
+  const { run, plan, state, counts, devices, filter } = record;
   const total = counts.total === 0 ? '' : `${quantity(counts.total, nounOf(plan))}: `;
   const verified = verificationsOf(record).at(-1);
   const simulated = devices.filter(({ trust }) => trust === 'simulated').map((device) => device.name);
   const lines = [
     `${styles.bold(`Report of run ${run}`)} (${escapeControls(plan.playbook)})`,
     ...simulatedLines(simulated, screen),
+    ...filterLines(filter, screen),
     `State: ${state}, started ${time(record.startedAt)}, ${duration(record.seconds)} at work`,
     ...(record.reason === null ? [] : [entry(`reason: ${record.reason}`)]),
     `${total}${countsText(record, styles)}`,
@@ -80,22 +86,25 @@ export async function showSummary(screen: Screen, record: RunRecord, name: strin
     ...firstOf(leftoverLines([...record.held, ...record.leftovers], plan, styles)),
   ];
   await screen.result(lines.join('\n'));
-  await screen.next(`report ${name} --format csv --out report.csv`, `get a row for each ${nounOf(plan)}`);
-  await screen.next(reportCommand(name), 'get a page to read, print and sign');
+  const subject = `${name}${escapeControls(filterArguments(filter))}`;
+  await screen.next(`report ${subject} --format csv --out report.csv`, `get a row for each ${nounOf(plan)}`);
+  await screen.next(reportCommand(subject), 'get a page to read, print and sign');
   if (!record.isOver) await screen.next(record.isOwned ? `status ${name} --watch` : `resume ${name}`);
   else await screen.next(retryable(record) > 0 ? `retry ${name}` : 'overview');
 }
 
 export async function showSummaryOfAll(screen: Screen, overview: Overview): Promise<void> {
-  const { runs, simulated, sentence, concerns } = overview;
+  const { runs, simulated, sentence, concerns, filter } = overview;
   const lines = [
     screen.styles.bold(`Report of ${quantity(runs, 'run')}`),
     ...simulatedLines(simulated, screen),
+    ...filterLines(filter, screen),
     sentence,
     ...firstOf(concerns.map(({ text }) => entry(`! ${text}`))),
   ];
   await screen.result(lines.join('\n'));
-  await screen.next('report --all --format csv --out report.csv', 'get a row for each key');
-  await screen.next('report --all --format html --out report.html', 'get a page to read, print and sign');
+  const subject = `--all${escapeControls(filterArguments(filter))}`;
+  await screen.next(`report ${subject} --format csv --out report.csv`, 'get a row for each key');
+  await screen.next(`report ${subject} --format html --out report.html`, 'get a page to read, print and sign');
   await screen.next('overview');
 }

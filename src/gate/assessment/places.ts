@@ -2,6 +2,7 @@
 import { isPublicObject } from '../../device/adapter.ts';
 import type { ObjectEntry } from '../../records/ledger/entry.ts';
 import type { Ledger, ReadDevice } from '../../records/ledger/ledger.ts';
+import type { FileState } from '../../records/ledger/listed-files.ts';
 import { objectName } from '../../records/ledger/record-facts.ts';
 import { isAtLeast, outranks } from '../../records/order/moment.ts';
 import { AssessedKey, type Place } from './assessed-key.ts';
@@ -16,6 +17,8 @@ export interface Places {
   readonly objects: readonly PlacedObject[];
   /** The keys that a plan has counted and no inventory names. */
   readonly unnamed: readonly { readonly device: ReadDevice; readonly count: number }[];
+  /** The files that were items of runs. */
+  readonly files: readonly FileState[];
 }
 
 export function placesIn(ledger: Ledger): Places {
@@ -55,7 +58,7 @@ export function placesIn(ledger: Ledger): Places {
       counted === undefined || isAtLeast(listed, counted) ? 0 : counted.keys - (named.get(device.device.serial) ?? 0);
     return count > 0 ? [{ device, count }] : [];
   });
-  return { keys, objects, unnamed };
+  return { keys, objects, unnamed, files: [...ledger.files.states] };
 }
 
 /** The newer one of a run and a check counts. */

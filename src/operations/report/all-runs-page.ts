@@ -14,7 +14,7 @@ import { auditSummary, missingChecks, verdictSentences } from './audit-summary.t
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
 import type { LatestItem } from './latest-items.ts';
 import { html, type Markup } from './markup.ts';
-import { approvalsOfAll, headlineOf, stagesPicture } from './migration-summary.ts';
+import { approvalsOfAll, headlineOf, migrationInWords, stagesPicture, WHOLE } from './migration-summary.ts';
 import { concernTexts, exceptionsOf } from './overview-parts.ts';
 import { ownerChanges } from './owner-changes.ts';
 import { attention, bullets, facts, type KeyRow, pageLines, signatureLines, table } from './page.ts';
@@ -61,14 +61,16 @@ function buildOf({ version, commit, code }: PageFacts['build'], records: readonl
 }
 
 /** A copy for escrow and a retirement are further rows of a key, so they do not count. */
-function wavesOf(items: readonly LatestItem[]): Markup | null {
+function wavesOf(items: readonly LatestItem[], { standing }: Overview): Markup | null {
   const members: WaveMember[] = [];
   for (const item of items) {
     const { kind, noun } = workOf(item.plan);
     if (noun === 'file' || isEscrow(item.plan) || (kind !== 'move' && kind !== 'replace')) continue;
     members.push({ wave: item.wave, owner: item.owner, result: shownOutcomeOf(item.stored, item.plan, item.word) });
   }
-  return waveTable(members, [], [...new Set(['moved', 'replaced', ...members.map(({ result }) => result)])]);
+  return waveTable(members, standing?.migration.choices.waves ?? [], [
+    ...new Set(['moved', 'replaced', ...members.map(({ result }) => result)]),
+  ]);
 }
 
 /** Routine notes come last, so that many of them cannot push another note out of the list. */
@@ -111,29 +113,30 @@ function filledColumns(items: readonly LatestItem[]): ReadonlySet<number> {
 }
 
 export async function* allRunsPage(all: AllRuns, pageFacts: PageFacts): AsyncIterable<string> {
-  const { records, latest, exposures } = all;
+  const { records, latest } = all;
   const { overview, verdicts, build } = pageFacts;
   const list = createHash('sha256');
   for await (const line of allRunsCsv(all)) list.update(`${line}\n`);
   const [first] = records;
   const end = records.reduce((last, record) => Math.max(last, lastWorkOf(record)), 0);
   const period = first === undefined ? '' : ` · ${time(first.startedAt)} to ${time(end)}`;
-  const waves = wavesOf(latest.all);
+  const waves = wavesOf(latest.all, overview);
+  const migration = migrationInWords(overview, records);
   const changes = ownerChanges(all, overview);
   const filled = filledColumns(latest.all);
   const shown = (cells: readonly string[]): readonly string[] => cells.filter((_, at) => filled.has(at));
   yield* pageLines({
-    title: 'The whole migration',
+    title: migration,
     banner: simulatedNote(overview.simulated)[0],
-    subtitle: `The whole migration${period}`,
-    sentence: headlineOf(overview),
-    shares: auditSummary(verdicts, records, exposures),
+    subtitle: `${WHOLE}${period}`,
+    sentence: `${migration === WHOLE ? '' : `${migration}: `}${headlineOf(overview)}`,
+    shares: auditSummary(verdicts, all),
     sections: [
       ['What needs attention', attention([...concernTexts(overview), ...missingChecks(verdicts)], [])],
       ['What comes next', overview.next === null ? '' : nextOf(overview)],
       ['How far the migration has come', overview.total === 0 ? '' : stagesPicture(overview)],
       ['The waves that runs have worked on', waves ?? ''],
-      ['Who approved what', approvalsOfAll(records, overview)],
+      ['Who approved what', approvalsOfAll(all, overview)],
       ['Keys that did not simply move', exceptionsOf(overview)],
       ['What the owners of applications must change', changes ?? ''],
       ['Devices', devicesOf(records)],

@@ -6,17 +6,21 @@
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { targetKeyOf } from '../../records/journal/journal.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Moment } from '../../records/order/moment.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import { Exposures } from '../status/exposures.ts';
+import type { FilteredView } from '../status/filtered-view.ts';
 import { isOtherSuccessor } from '../status/key-arrival.ts';
+import type { Ownership } from '../status/ownership.ts';
 import { outcomeOf, type RunRecord } from '../status/run-record.ts';
 import { SuccessorFiles } from '../status/successor-files.ts';
+import type { FilterNotice } from '../status/view-filter.ts';
 import { type Checks, checkedPlace } from './checked-places.ts';
 import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
-import { itemJson, jsonListLines, summaryJson } from './json.ts';
-import { type LatestItem, LatestItems } from './latest-items.ts';
-import { type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
+import { filterField, itemJson, jsonListLines, summaryJson } from './json.ts';
+import { type LatestItem, LatestItems, presentListingOf } from './latest-items.ts';
+import { lossesOf, type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
 import { checksIn, copiesUnderOtherLabels, renamesIn, underFormerNames, withPresentName } from './present-names.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
@@ -27,8 +31,10 @@ export class AllRuns {
   readonly records: RunRecord[] = [];
   /** Messages about runs whose journals cannot be read. */
   readonly unreadable: string[] = [];
-  /** Set this before the page is written. */
   checks: Checks = new Map();
+  /** Set if the items are only those of one owner or wave. */
+  filter: FilterNotice | undefined;
+  #ownership: Ownership | undefined;
   readonly #mapped = new Map<string, MappedKey>();
   /** The rows of keys that have also arrived on another device with the same name. */
   readonly #rivals = new Map<string, MappedKey[]>();
@@ -44,7 +50,7 @@ export class AllRuns {
   }
 
   get mappings(): Mappings {
-    return { runs: this.records.map(({ run }) => run), keys: this.#mappingRows() };
+    return { runs: this.records.map(({ run }) => run), keys: this.#mappingRows(), filter: this.filter };
   }
 
   /** Reads all keys of the record, so its journal must be open. */
@@ -87,6 +93,30 @@ export class AllRuns {
     }
   }
 
+  /** Gives everything its present owner and wave, and applies the filter. Call this last. */
+  assign(ledger: Ledger, ownership: Ownership, view: FilteredView | undefined): void {
+    this.checks = ledger.checks;
+    this.filter = view?.document;
+    this.#ownership = ownership;
+    if (view !== undefined) this.records.splice(0, Infinity, ...this.records.map((record) => view.record(record)));
+    this.latest.assign(ownership, view);
+    for (const [identity, key] of this.#mapped) {
+      const { names, old, arrived } = key;
+      const row = ownership.ofRecorded({ locator: old.locator, kcv: null }, arrived, { wave: '', owner: names.owner });
+      const lost = lossesOf(ledger, old.locator, arrived, names.lost.split(',').filter(Boolean));
+      if (view?.filter.shows(row) === false) this.#mapped.delete(identity);
+      else Object.assign(names, { owner: row.owner, lost: lost.join(',') });
+    }
+  }
+
+  /** Returns the waves for which these runs have worked. The empty text stands for the keys without a wave. */
+  wavesOf(runs: readonly string[]): readonly string[] {
+    const recorded = runs.flatMap((run) => [...(this.#ownership?.wavesOf(run) ?? [])]);
+    if (recorded.length > 0) return [...new Set(recorded)];
+    // A run over files records no wave, but the keys of the files have one.
+    return [...new Set(this.latest.all.flatMap(({ run, wave }) => (runs.includes(run) ? wave : [])))];
+  }
+
   async #addMapped(record: RunRecord): Promise<void> {
     if (record.counts.rolledBack !== undefined) this.#rollbacks.push(...record.moments.work);
     // Applications must not be pointed to the escrow device.
@@ -118,26 +148,36 @@ export function targetDeviceOf({ stored, plan }: LatestItem): string | null {
   return plan.devices.find((device) => device.serial === serial)?.name ?? null;
 }
 
-/** These columns follow those of a single run. They tell the rows of one key apart. */
-export const ALL_RUNS_COLUMNS: CsvColumns<LatestItem> = { result: resultOf, target_device: targetDeviceOf };
+/** These columns follow those of a single run. The first two tell the rows of one key apart. */
+export const ALL_RUNS_COLUMNS: CsvColumns<LatestItem> = {
+  result: resultOf,
+  target_device: targetDeviceOf,
+  owner: ({ owner }) => owner,
+};
 
 const COLUMNS: CsvColumns<ReportRow & LatestItem> = { ...REPORT_COLUMNS, ...ALL_RUNS_COLUMNS };
 
 export async function* allRunsCsv(all: AllRuns): AsyncIterable<string> {
   yield csvHeading(COLUMNS);
   for (const item of all.latest.all)
-    yield csvLine(COLUMNS, { ...reportRow(item.run, item.stored, item.plan), ...item });
+    yield csvLine(COLUMNS, {
+      ...reportRow(item.run, item.stored, item.plan),
+      ...item,
+      listing: presentListingOf(item),
+    });
 }
 
-export async function* allRunsJson({ records, unreadable, latest }: AllRuns): AsyncIterable<string> {
+export async function* allRunsJson({ records, unreadable, latest, filter }: AllRuns): AsyncIterable<string> {
   const listed = records.map((record) => ({
     ...summaryJson(record),
     startedAt: new Date(record.startedAt).toISOString(),
   }));
-  yield `{"runs":${JSON.stringify(listed)},"unreadable":${JSON.stringify(unreadable)},"items":[`;
+  yield `{"runs":${JSON.stringify(listed)},"unreadable":${JSON.stringify(unreadable)},${filterField(filter)}"items":[`;
   yield* jsonListLines(latest.all, (item) => ({
     run: item.run,
     ...itemJson(item.stored, item.plan),
+    ...presentListingOf(item),
+    owner: item.owner || undefined,
     result: resultOf(item),
   }));
   yield ']}';

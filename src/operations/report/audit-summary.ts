@@ -7,8 +7,10 @@ import { EXPOSED, FOR_PEOPLE } from '../../records/plans/work.ts';
 import type { ExportableKeys, Exposures, PlaintextRun } from '../status/exposures.ts';
 import { overridesOf, type RunRecord } from '../status/run-record.ts';
 import { followedPlans, isAboutWholePlan } from '../status/signed-plans.ts';
-import { type DeviceVerdict, editedSentence, foundSentence } from '../status/verdicts.ts';
+import { type DeviceVerdict, editedSentence, foundSentence, withSubject } from '../status/verdicts.ts';
+import type { AllRuns } from './all-runs.ts';
 import { type Content, html, type Markup } from './markup.ts';
+import { wavesInWords } from './migration-summary.ts';
 import { bullets, facts } from './page.ts';
 
 /** A line names at most this many keys or runs. */
@@ -16,7 +18,7 @@ const NAMED = 12;
 
 const named = (names: readonly string[]): string => namesAndMore(names.toSorted(compareNames), NAMED);
 
-function headingOf({ device, state }: DeviceVerdict): string {
+export function headingOf({ device, state }: DeviceVerdict): string {
   switch (state) {
     case 'unchecked':
       return `No check of ${device} is recorded, so nothing here shows that it can go.`;
@@ -44,7 +46,9 @@ function checkSentences({
   if (check === null) return [];
   const { open, simulated } = check;
   const sentences = [foundSentence(check, device)];
-  if (open === 0) sentences.push(...groundsInWords(check.grounds));
+  // No check sees a destroyed key, so the check and the destructions have different grounds.
+  const subject = destructions.length === 0 ? 'This' : `For the ${quantity(check.total, 'object')} still there, that`;
+  if (open === 0) sentences.push(...groundsInWords(check.grounds).map((line) => withSubject(subject, line)));
   if (laterRuns.length > 0)
     sentences.push(`The check of ${device} is outdated, because these runs have worked since: ${named(laterRuns)}.`);
   if (isEdited) sentences.push(editedSentence(device));
@@ -97,13 +101,15 @@ export function missingChecks(verdicts: readonly DeviceVerdict[]): readonly stri
 const approversIn = (signatures: RunRecord['signatures']): string =>
   [...new Set(signatures.map(({ approver }) => approver))].sort().join(', ');
 
-function planLines(records: readonly RunRecord[]): readonly Content[] {
+function planLines(all: AllRuns): readonly Content[] {
+  const { records } = all;
   const plans = followedPlans(records);
   if (plans.length === 0) return ['No run has followed a saved plan of the whole migration.'];
   const lines: Content[] = plans.map(({ digest, runs, signatures }) => {
     const signers =
       signatures.length === 0 ? 'No signature is recorded for it.' : `Signed by ${approversIn(signatures)}.`;
-    return html`<code>${digest}</code><br>${signers} ${quantity(runs.length, 'run')} followed this plan.`;
+    const waves = wavesInWords(all.wavesOf(runs));
+    return html`<code>${digest}</code><br>${signers} ${quantity(runs.length, 'run')} followed this plan.${waves && ` It is for ${waves}.`}`;
   });
   const others = records.filter(({ plan }) => plan.migrationPlan === undefined).length;
   if (others > 0) lines.push(`${quantity(others, 'other run')} did not follow a saved plan of the whole migration.`);
@@ -148,15 +154,12 @@ export const overrideSentences = (records: readonly RunRecord[]): readonly strin
     overridesOf(record).map((text) => `In run ${record.run}, the operator overrode the gate: ${text}`),
   );
 
-export function auditSummary(
-  verdicts: readonly DeviceVerdict[],
-  records: readonly RunRecord[],
-  exposures: Exposures,
-): Markup {
+export function auditSummary(verdicts: readonly DeviceVerdict[], all: AllRuns): Markup {
+  const { records, exposures } = all;
   const plaintext = exposures.plaintext.map(plaintextLine);
   if (plaintext.length === 0) plaintext.push('No recorded run has a step that is marked as exposing plaintext.');
   return html`${verdictBoxes(verdicts)}<div class="answers">${facts([
-    ['Digest of the plan', planLines(records)],
+    ['Digest of the plan', planLines(all)],
     ['Who signed', signerLines(records)],
     ['Plaintext', plaintext],
     ['Exportable copies', exportableLines(exposures)],

@@ -62,6 +62,14 @@ export interface PlannedDifference {
   readonly count: number;
 }
 
+/** Says that a document has only the objects of one owner or wave. */
+export interface FilterDocument {
+  /** As the list of keys spells it. The empty text stands for the objects without an owner. */
+  readonly owner?: string | undefined;
+  readonly wave?: string | undefined;
+  readonly sentence: string;
+}
+
 /** The fields that a key gets from its row in a list of keys. */
 export interface ListedFields {
   readonly newName?: { readonly label?: string | undefined; readonly id?: string | undefined } | undefined;
@@ -174,6 +182,8 @@ export interface StatusDocument extends RunDocument {
 
 /** The output of `keyferry report --json`. */
 export interface ReportDocument extends RunDocument {
+  /** Only with `owner` or `wave`. They narrow `items`, and the summary still concerns the whole run. */
+  readonly filter?: FilterDocument;
   readonly items: readonly ReportedItem[];
   readonly [field: string]: unknown;
 }
@@ -272,6 +282,11 @@ export interface CheckDocument {
   /** Only if copies lack uses: the value of `allow_lost` that consents to all these losses, and a sentence about it. */
   readonly lostUses?: { readonly allowLost: string; readonly text: string } | undefined;
   readonly counts: Readonly<Record<string, number>>;
+  /**
+   * Only with `owner` or `wave`. They narrow `counts`, `items` and `explained`, and the numbers here are those of the
+   * shown objects. The verdict and the other numbers concern all objects.
+   */
+  readonly filter?: FilterDocument & Readonly<Record<'total' | 'open', number>>;
   readonly unusedRows: readonly string[];
   readonly items: readonly (Readonly<Record<'label' | 'id' | 'kind' | 'finding' | 'reason', string>> & {
     /** Only for a key without a label: the label of its certificate, or its id. It identifies no key. */

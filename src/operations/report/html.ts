@@ -28,6 +28,7 @@ import {
   TRIAL,
   workOf,
 } from '../../records/plans/work.ts';
+import type { FilteredRecord } from '../status/filtered-view.ts';
 import { type Overview, overviewOf } from '../status/overview.ts';
 import {
   isOver,
@@ -43,6 +44,7 @@ import {
   type WorkSession,
 } from '../status/run-record.ts';
 import { isAboutWholePlan } from '../status/signed-plans.ts';
+import { filterArguments } from '../status/view-filter.ts';
 import { type Course, courseChart, type Share } from './charts.ts';
 import { csvReport } from './csv.ts';
 import { publicResult } from './guessable.ts';
@@ -388,10 +390,10 @@ export interface HtmlOptions {
 }
 
 export async function* htmlReport(
-  record: RunRecord,
+  record: FilteredRecord,
   { isLive = false, whole }: HtmlOptions = {},
 ): AsyncIterable<string> {
-  const { plan, run } = record;
+  const { plan, run, filter } = record;
   const found = await factsOf(record);
   const lasting = lastingPhrases(await lastingFactsOf(record), NAMED_LASTING);
   const overview = isLive ? null : (whole ?? (await overviewOfRun(record)));
@@ -400,7 +402,7 @@ export async function* htmlReport(
   yield* pageLines({
     title: `${plan.title}, run ${run}`,
     banner: simulatedNote(record.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name))[0],
-    subtitle: `${plan.title} · ${time(record.startedAt)}`,
+    subtitle: `${plan.title} · ${time(record.startedAt)}${filter === undefined ? '' : ` · ${filter.sentence}`}`,
     sentence: [sentence(record), ...lasting.map((phrase) => `${phrase}.`)].join(' '),
     shares: sharesOf(record),
     sections: [
@@ -418,7 +420,7 @@ export async function* htmlReport(
     rowOf: (row) => row,
     closing: [
       'Signatures',
-      html`<p>The full list of keys is the output of <code>keyferry report ${run} --format csv</code>. Its SHA-256 is <code>${found.listSha256}</code>.</p>
+      html`<p>The full list of keys is the output of <code>keyferry report ${run}${filterArguments(filter)} --format csv</code>. Its SHA-256 is <code>${found.listSha256}</code>.</p>
 ${signatureLines(signersOf(record))}`,
     ],
     isLive,

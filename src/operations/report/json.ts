@@ -6,7 +6,9 @@ import type { StoredItem } from '../../records/journal/journal.ts';
 import { type LastingFacts, lastingFactsOf } from '../../records/ledger/lasting-facts.ts';
 import { listingJson } from '../../records/plans/key-list.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
+import type { FilteredRecord } from '../status/filtered-view.ts';
 import { type RunRecord, targetOf, verificationsOf, type WorkSession } from '../status/run-record.ts';
+import type { FilterNotice } from '../status/view-filter.ts';
 import { approvalJson } from './approval-json.ts';
 import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
 import { publicResult } from './guessable.ts';
@@ -91,10 +93,15 @@ const sessionJson = (session: WorkSession) => ({
   lostAt: session.lostAt === null ? null : time(session.lostAt),
 });
 
-export async function* jsonReport(record: RunRecord): AsyncIterable<string> {
+/** Returns the field and a comma for a document that is written by hand, or nothing without a filter. */
+export const filterField = (filter: FilterNotice | undefined): string =>
+  filter === undefined ? '' : `"filter":${JSON.stringify(filter)},`;
+
+export async function* jsonReport(record: FilteredRecord): AsyncIterable<string> {
   const { plan, sessions } = record;
   const head = {
     ...summaryJson({ ...record, ...(await lastingFactsOf(record)) }),
+    filter: record.filter,
     reason: record.reason,
     startedAt: time(record.startedAt),
     version: record.version,

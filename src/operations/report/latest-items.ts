@@ -11,21 +11,22 @@ import type { Locator } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { hasKeptItsCopy } from '../../records/ledger/run-facts.ts';
 import { compactItem } from '../../records/plans/digest.ts';
+import { type Listing, ownerColumnIn } from '../../records/plans/key-list.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { shownOutcome, workOf } from '../../records/plans/work.ts';
+import type { FilteredView } from '../status/filtered-view.ts';
 import { arrivalOf, isOtherSuccessor } from '../status/key-arrival.ts';
+import type { Ownership } from '../status/ownership.ts';
+import { type Membership, membershipIn } from '../status/recorded-rows.ts';
 import type { RunRecord } from '../status/run-record.ts';
-import { listed } from './migration-plan-lines.ts';
 
-export interface LatestItem {
+/** Until `assign` is called, an item has the wave and the owner that its run has recorded. */
+export interface LatestItem extends Membership {
   readonly run: string;
   readonly plan: RunRecord['plan'];
   /** See `shownOutcome`. */
   readonly word: string | null;
   readonly stored: StoredItem;
-  /** The cells of the key in the list of keys, or empty texts. */
-  readonly wave: string;
-  readonly owner: string;
 }
 
 const locatorOf = ({ stored }: LatestItem): Locator =>
@@ -59,8 +60,7 @@ export class LatestItems {
       if (!saysMore(stored, earlier?.stored) && !hasOtherSuccessor({ stored, plan }, earlier)) continue;
       if (earlier !== undefined && hasKeptItsCopy({ plan, entries }, stored)) continue;
       previous = withSharedParts(stored, previous);
-      const { wave, owner } = listed(source.kind === 'key' ? source : {});
-      const latest = { run, plan, word, stored: previous, wave: sharedText(wave), owner: sharedText(owner) };
+      const latest = { run, plan, word, stored: previous, ...membershipIn(source.kind === 'key' ? source : {}) };
       if (earlier !== undefined) {
         Object.assign(earlier, latest);
         continue;
@@ -68,6 +68,16 @@ export class LatestItems {
       this.all.push(latest);
       if (source.kind === 'key') index.keys.set(latest);
       else index.files.set(source.path, latest);
+    }
+  }
+
+  /** Gives each item its present wave and owner, and drops the items that a filter leaves out. Call this last. */
+  assign(ownership: Ownership, view: FilteredView | undefined): void {
+    this.#indexes.clear();
+    for (const item of this.all.splice(0)) {
+      const { wave, owner } = ownership.ofItem(item.stored.item, item.plan);
+      if (view?.filter.shows({ wave, owner }) === false) continue;
+      this.all.push(Object.assign(item, { wave, owner, stored: view?.item(item.stored) ?? item.stored }));
     }
   }
 
@@ -95,14 +105,29 @@ function withSharedParts(stored: StoredItem, previous: StoredItem | undefined): 
   const locator = targetKeyOf(stored)?.locator;
   return {
     ...stored,
-    item: compactItem(withoutListing(item), previous?.item),
+    item: compactItem(withSharedListing(item, previous?.item), previous?.item),
     target: locator === undefined ? target : { ...(target as object), locator: compactLocator(locator) },
     verification:
       previous && isDeepStrictEqual(previous.verification, verification) ? previous.verification : verification,
   };
 }
 
-function withoutListing(item: PlanItem): PlanItem {
+function withSharedListing(item: PlanItem, previous: PlanItem | undefined): PlanItem {
   const { source } = item;
-  return { ...item, source: source.kind === 'key' ? { kind: 'key', record: source.record } : source };
+  if (source.kind !== 'key') return item;
+  const { record, wave, columns, otherHalf } = source;
+  const earlier = previous?.source.kind === 'key' ? previous.source.columns : undefined;
+  const listing = {
+    ...(wave && { wave: sharedText(wave) }),
+    ...(columns && { columns: isDeepStrictEqual(earlier, columns) ? earlier : columns }),
+  };
+  return { ...item, source: { kind: 'key', record, ...listing, ...(otherHalf && { otherHalf }) } };
+}
+
+/** Returns the cells that the run has recorded, with the wave and the owner of today. */
+export function presentListingOf({ stored, wave, owner }: LatestItem): Listing {
+  const { source } = stored.item;
+  const columns = source.kind === 'key' ? source.columns : undefined;
+  const title = ownerColumnIn({ columns });
+  return { wave: wave || undefined, columns: title === undefined ? columns : { ...columns, [title]: owner } };
 }

@@ -5,16 +5,21 @@
  * CSR for a new key. The columns from `owner` on have the facts that the page of a migration shows for each owner.
  */
 
+import { assess } from '../../gate/assessment/assessed-key.ts';
 import { compactLocator } from '../../primitives/keys/compact-record.ts';
-import { labelText } from '../../primitives/keys/key-record.ts';
+import { type Locator, labelText, readable } from '../../primitives/keys/key-record.ts';
 import { isAlreadyThere, type StoredItem } from '../../records/journal/journal.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 import { plannedMoment } from '../../records/ledger/run-moments.ts';
-import type { Moment } from '../../records/order/moment.ts';
+import { type Moment, rankOf } from '../../records/order/moment.ts';
 import { maintainsMaterial } from '../../records/plans/work.ts';
+import type { FilteredRecord } from '../status/filtered-view.ts';
 import { arrivalOf, type KeyArrival } from '../status/key-arrival.ts';
 import { outcomeOf, type RunRecord } from '../status/run-record.ts';
 import type { SuccessorFiles } from '../status/successor-files.ts';
+import type { FilterNotice } from '../status/view-filter.ts';
 import { csvCell } from './csv.ts';
+import { filterField } from './json.ts';
 import { keyLocation } from './key-location.ts';
 import { listed } from './migration-plan-lines.ts';
 
@@ -40,6 +45,7 @@ export const MAPPING_COLUMNS = [
   'certificate',
   'old_pkcs11_label',
   'old_pkcs11_id',
+  'lost',
 ] as const;
 export type Mapping = Readonly<Record<(typeof MAPPING_COLUMNS)[number], string>>;
 
@@ -47,6 +53,7 @@ export type Mapping = Readonly<Record<(typeof MAPPING_COLUMNS)[number], string>>
 export interface Mappings {
   readonly runs: readonly string[];
   readonly keys: Iterable<Mapping> | AsyncIterable<Mapping>;
+  readonly filter?: FilterNotice | undefined;
 }
 
 /** A key that a run has left on a target. Its row is written only when it is needed, because URIs take much memory. */
@@ -60,7 +67,17 @@ export interface MappedKey {
   readonly arrived: Moment;
 }
 
-export const mappingsOf = (record: RunRecord): Mappings => ({ runs: [record.run], keys: rowsOf(record) });
+export const mappingsOf = (record: FilteredRecord): Mappings => ({
+  runs: [record.run],
+  keys: rowsOf(record),
+  filter: record.filter,
+});
+
+/** `old` has the name that the key had at this moment. `planned` are the losses that the run of that time foresaw. */
+export function lossesOf(ledger: Ledger, old: Locator, moment: Moment, planned: readonly string[] = []): string[] {
+  const seen = assess(ledger, { locator: ledger.names.presentName(old, rankOf(moment)) })?.lacks ?? [];
+  return [...new Set([...planned, ...seen])];
+}
 
 async function* rowsOf(record: RunRecord): AsyncIterable<Mapping> {
   for await (const key of mappedKeysOf(record)) yield mappingOf(key);
@@ -102,6 +119,7 @@ function mappedKeyOf({ plan, textsOf }: RunRecord, stored: StoredItem): MappedKe
     public_key: publicKey,
     old_pkcs11_label: known === undefined ? '' : (labelText(known.label) ?? known.label),
     old_pkcs11_id: known?.id ?? '',
+    lost: stored.item.lacks?.join(',') ?? '',
   };
   return {
     names,
@@ -137,9 +155,9 @@ export async function* mappingCsv({ keys }: Mappings): AsyncIterable<string> {
 /** One line with 100,000 keys would need several hundred megabytes. */
 const KEYS_PER_LINE = 10_000;
 
-export async function* mappingJson({ runs, keys }: Mappings): AsyncIterable<string> {
+export async function* mappingJson({ runs, keys, filter }: Mappings): AsyncIterable<string> {
   const head = runs.length === 1 ? `"run":${JSON.stringify(runs[0])}` : `"runs":${JSON.stringify(runs)}`;
-  let start = `{${head},"keys":[`;
+  let start = `{${head},${filterField(filter)}"keys":[`;
   let rows: string[] = [];
   for await (const mapping of keys) {
     if (rows.length === KEYS_PER_LINE) {
@@ -161,10 +179,11 @@ const MAX_NAME = 32_000;
  * id on the device. If several labels give one name, the later keys get a number, and `onRenamed` is called for them.
  */
 export async function* mappingEnv(
-  { runs, keys }: Mappings,
+  { runs, keys, filter }: Mappings,
   onRenamed?: (label: string, name: string, shared: string) => void,
 ): AsyncIterable<string> {
   yield `${ENV_START}run ${runs.join(', ')}`;
+  if (filter !== undefined) yield `# ${readable(filter.sentence)}`;
   const counts = new Map<string, number>();
   const variables = [];
   for await (const { label, alias, arn, new_id } of keys) {

@@ -23,7 +23,7 @@ import { backingOut } from './backing-out.ts';
 import { simulatedNote } from './html.ts';
 import { PRINTED_KEYS } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
-import { type Fate, type ObjectLine, objectLines, stageInWords } from './migration-plan-lines.ts';
+import { type ObjectLine, objectLines, stageInWords } from './migration-plan-lines.ts';
 import { bullets, facts, pageLines, signatureLines, table } from './page.ts';
 import { stepsOf } from './plan-page.ts';
 import { waveTable } from './wave-table.ts';
@@ -33,12 +33,17 @@ const RESULTS = {
   copied: { name: 'will be copied', style: 'moved' },
   replaced: { name: 'will be replaced by new keys', style: 'to-do' },
   done: { name: 'will need nothing more', style: 'already-there' },
+  later: { name: 'will go with another wave', style: 'left-out' },
   stays: { name: 'will stay behind', style: 'cannot-leave' },
   blocked: { name: 'blocked', style: 'failed' },
 } as const;
 type Result = keyof typeof RESULTS;
 
-function resultOf({ fate, isReplaced }: ObjectLine): Result {
+/** Plan files have only this reason to tell such an object from one that stays for good. */
+const OF_OTHER_WAVE = 'it belongs to another wave';
+
+function resultOf({ fate, isReplaced, why }: ObjectLine): Result {
+  if (fate === 'stays' && why === OF_OTHER_WAVE) return 'later';
   if (fate !== 'work') return fate;
   return isReplaced ? 'replaced' : 'copied';
 }
@@ -105,9 +110,9 @@ function whatNeedsConsent({ head }: MigrationPlan, working: readonly SavedStage[
   ];
 }
 
-function reasonsOf(lines: readonly ObjectLine[], fate: Fate): readonly string[] {
-  const groups = [...groupBy(lines, (line) => (line.fate === fate ? line.why : undefined))].flatMap(([why, group]) =>
-    why === undefined ? [] : [{ why, names: group.map(({ label }) => label) }],
+function reasonsOf(lines: readonly ObjectLine[], result: Result): readonly string[] {
+  const groups = [...groupBy(lines, (line) => (resultOf(line) === result ? line.why : undefined))].flatMap(
+    ([why, group]) => (why === undefined ? [] : [{ why, names: group.map(({ label }) => label) }]),
   );
   const shown = groups.sort((one, other) => other.names.length - one.names.length).slice(0, REASONS);
   const rest = groups.slice(REASONS).reduce((sum, { names }) => sum + names.length, 0);
@@ -209,7 +214,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
     Type: line.type,
     Wave: line.wave,
     Owner: line.owner,
-    'What happens': line.what,
+    'What happens': resultOf(line) === 'later' ? 'goes with its own wave' : line.what,
     Effects: line.effects?.join('. ') ?? '',
     Why: line.why,
     Files: line.files.length === 0 ? '' : namesAndMore(line.files, 5),
@@ -243,7 +248,15 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
       bullets(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
     ],
     ['What the whole migration will ask for', asks.length === 0 ? '' : html`<ol>${asks}</ol>`],
-    [`What stays behind on ${head.from}`, bullets(whatStays(plan, lines), 'This plan leaves out no object.')],
+    [
+      `What stays behind on ${head.from}`,
+      bullets(
+        whatStays(plan, lines),
+        countOf(lines, 'later') === 0
+          ? 'This plan leaves out no object.'
+          : 'Nothing, apart from the objects of other waves.',
+      ),
+    ],
     [
       'Signatures',
       html`<p>This digest covers the devices, the steps and every row of this plan: <code>${head.digest}</code></p>

@@ -1,13 +1,16 @@
 /** Creates the first part of the page of a whole migration, for readers who will not read the rest. */
 import { count, keys, time } from '../../primitives/encoding/quantities.ts';
 import { namesAndMore } from '../../primitives/encoding/wording.ts';
+import { inWaveOrder } from '../../records/plans/wave-order.ts';
 import { nounOf, verbsOf } from '../../records/plans/work.ts';
 import type { Milestones } from '../status/milestones.ts';
 import type { Overview } from '../status/overview.ts';
 import type { RunRecord } from '../status/run-record.ts';
 import { isAboutWholePlan } from '../status/signed-plans.ts';
+import type { AllRuns } from './all-runs.ts';
 import { html, type Markup } from './markup.ts';
 import { table } from './page.ts';
+import { leavesKeys } from './target-uri.ts';
 
 const MILESTONES = {
   arrived: ['Moved or replaced', 'with a copy or a successor on the target'],
@@ -19,6 +22,32 @@ const MILESTONES = {
 } as const;
 
 const totalOf = ({ total, places }: Overview): string => keys(total, places.objects.length === 0 ? 'key' : 'object');
+
+export const WHOLE = 'The whole migration';
+
+/** For example `Migration exit, from old to new`. Without a migration, the runs name the devices. */
+export function migrationInWords({ standing }: Overview, records: readonly RunRecord[]): string {
+  if (standing !== undefined) {
+    const { name, from, to } = standing.migration;
+    return `Migration ${name}, from ${from.name} to ${to.name}`;
+  }
+  const plans = records.map(({ plan }) => plan).filter((plan) => leavesKeys(plan) && plan.inventory);
+  const namesOf = (isOld: boolean): string => {
+    const devices = plans.flatMap((plan) =>
+      plan.devices.filter(({ serial }) => (serial === plan.inventory?.serial) === isOld),
+    );
+    return [...new Set(devices.map(({ name }) => name))].join(' and ');
+  };
+  const [from, to] = [namesOf(true), namesOf(false)];
+  return from === '' || to === '' ? WHOLE : `Migration from ${from} to ${to}`;
+}
+
+/** Returns for example `wave pilot`, or the empty text if none of the keys has a wave. */
+export function wavesInWords(waves: readonly string[]): string {
+  const named = inWaveOrder(waves.filter(Boolean));
+  if (named.length === 0) return '';
+  return `${named.length === 1 ? 'wave' : 'waves'} ${named.join(', ')}${waves.includes('') ? ', and keys without a wave' : ''}`;
+}
 
 /** Returns one sentence. Its second half names the worst open point, and tells of progress only if there is none. */
 export function headlineOf(overview: Overview): string {
@@ -92,16 +121,20 @@ function askedApprovals(records: readonly RunRecord[]): readonly AskedApproval[]
   return [...all.values()];
 }
 
-function subjectOf({ record, approval }: AskedApproval): Markup {
+const workInWords = (plan: RunRecord['plan']): string =>
+  plan.summary.move === 0 ? '' : `${keys(plan.summary.move, nounOf(plan))} to ${verbsOf(plan).will}`;
+
+function subjectOf({ record, approval, runs }: AskedApproval, all: AllRuns): Markup {
   const { plan } = record;
-  if (isAboutWholePlan(record, approval.request.nonce))
-    return html`<div><b>The plan of the migration</b></div><code>${plan.migrationPlan?.digest ?? ''}</code>`;
-  const { move } = plan.summary;
-  const what = move === 0 ? '' : `${keys(move, nounOf(plan))} to ${verbsOf(plan).will}`;
-  return html`<div><b>${what}</b></div><div class="soft">${plan.title}</div><code>${plan.digest}</code>`;
+  const waves = wavesInWords(all.wavesOf(runs));
+  if (isAboutWholePlan(record, approval.request.nonce)) {
+    const work = all.records.flatMap(({ run, plan }) => (runs.includes(run) && workInWords(plan)) || []);
+    return html`<div><b>The plan ${waves === '' ? 'of the migration' : `for ${waves}`}</b></div><div class="soft">${work.join('; ')}</div><code>${plan.migrationPlan?.digest ?? ''}</code>`;
+  }
+  return html`<div><b>${[workInWords(plan), waves].filter(Boolean).join(', ')}</b></div><div class="soft">${plan.title}</div><code>${plan.digest}</code>`;
 }
 
-function approvalRow(asked: AskedApproval): Markup {
+function approvalRow(asked: AskedApproval, all: AllRuns): Markup {
   const { signatures, isOver } = asked.record;
   const { request, state, approvers } = asked.approval;
   const signers = signatures
@@ -109,14 +142,15 @@ function approvalRow(asked: AskedApproval): Markup {
     .map(({ approver, at }) => html`<div><b>${approver}</b> <span class="time">${time(at)}</span></div>`);
   const unapproved = isOver ? 'not used' : state;
   const result = state === 'granted' ? 'approved' : unapproved;
-  return html`<tr><td class="long">${subjectOf(asked)}</td>
+  return html`<tr><td class="long">${subjectOf(asked, all)}</td>
 <td class="long">${signers.length === 0 ? 'nobody' : signers}</td>
 <td>${result} (${approvers.length} of ${request.quorum})</td><td>${asked.runs.map((run) => html`<div>${run}</div>`)}</td></tr>`;
 }
 
 /** Lists the valid signatures, and the statements about data on which the second stage rests. */
-export function approvalsOfAll(records: readonly RunRecord[], { assurances }: Overview): Markup {
-  const rows = askedApprovals(records).map(approvalRow);
+export function approvalsOfAll(all: AllRuns, { assurances }: Overview): Markup {
+  const { records } = all;
+  const rows = askedApprovals(records).map((asked) => approvalRow(asked, all));
   const unasked = records.filter(({ approvals }) => approvals.records.length === 0).length;
   const { statements, cutOvers } = assurances;
   const signatures =

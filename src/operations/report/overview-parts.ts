@@ -108,6 +108,7 @@ export function overviewJson(
   const rows = options.items ? [...placeRows(overview)] : [];
   const items = rows.map(({ key, label, place, run, kind }) => ({ key, label, place, run, kind }));
   return {
+    filter: overview.filter,
     runs,
     total,
     counts,

@@ -67,6 +67,9 @@ th { font-weight: 600; }
 .keys td, .keys th { padding-right: .75rem; white-space: normal; }
 .keys td:first-child:not(.long), .keys td:nth-child(2):not(.long) { white-space: nowrap; }
 .changes dl { grid-template-columns: 4.75rem 1fr; gap: 0 .5rem; } .changes td:last-child { width: 70%; }
+.own dl { grid-template-columns: 5.25rem 1fr; } .own td:first-child { width: 20%; } .own td:last-child { width: 62%; }
+.tasks td:last-child { width: 100%; } .tasks .detail { margin-top: .25rem; }
+.label { display: inline-block; margin-left: .5rem; }
 .changes th { white-space: normal; overflow-wrap: anywhere; }
 th[colspan] { white-space: normal; color: var(--text); padding-top: .75rem; }
 tbody:last-child tr:last-child td { border-bottom: 0; }

@@ -82,19 +82,29 @@ const sectionOf = ([heading, content]: Page<never>['closing']): Markup => html`<
 ${content}
 `;
 
+type Top = Pick<Page<never>, 'title' | 'banner' | 'subtitle' | 'sentence' | 'shares' | 'sections'>;
+
+const mainOf = ({ banner, subtitle, sentence, shares, sections }: Top): Markup => html`<main data-part="top">
+<header>${banner === undefined ? '' : html`<p class="banner">${banner}</p>`}<p class="soft">${subtitle}</p><h1>${sentence}</h1></header>
+${shares instanceof Markup ? shares : countsBar(shares)}
+${sections.filter(([, content]) => content !== '').map(sectionOf)}</main>`;
+
+/** Writes a page without the list that can be searched, which shows only its first rows, and none on paper. */
+export const staticPage = (page: Top): Iterable<string> => [
+  `${PAGE_START}${pageHead(page.title).text}`,
+  html`<body>${mainOf(page)}</body>\n</html>`.text,
+];
+
 /** Each key gets a line of its own, so that the text of a long page is never in memory as a whole. */
 export function* pageLines<Key>(page: Page<Key>): Iterable<string> {
-  const { title, banner, subtitle, sentence, shares, sections, columns, closing, isLive = false } = page;
+  const { title, columns, closing, isLive = false } = page;
   const headings = columns.map(
     (name, index) => html`<th data-column="${index}"><button type="button">${name}</button></th>`,
   );
   const top = html`${pageHead(title, isLive)}
 <body${isLive ? html` data-live="yes"` : ''}>
 <p id="live" class="soft" role="status"></p>
-<main data-part="top">
-<header>${banner === undefined ? '' : html`<p class="banner">${banner}</p>`}<p class="soft">${subtitle}</p><h1>${sentence}</h1></header>
-${shares instanceof Markup ? shares : countsBar(shares)}
-${sections.filter(([, content]) => content !== '').map(sectionOf)}</main>
+${mainOf(page)}
 <section class="screen"><h2>All keys</h2>
 <p><input id="search" type="search" placeholder="Search, for example: payments failed" aria-label="Search keys"> <span id="matches" class="soft" role="status"></span></p>
 <div class="wide"><table class="keys"><thead><tr>${headings}</tr></thead><tbody id="rows"></tbody></table></div>

@@ -2,6 +2,7 @@
 import { count } from '../../primitives/encoding/quantities.ts';
 import { capitalised, compareNames, namesAndMore } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
+import { comparableName } from '../../records/plans/key-list.ts';
 import { inWaveOrder } from '../../records/plans/wave-order.ts';
 import type { Markup } from './markup.ts';
 import { table } from './page.ts';
@@ -43,6 +44,7 @@ export function waveTable(
 }
 
 function ownersOf(group: readonly WaveMember[]): string {
-  const owners = new Set(group.map(({ owner }) => owner).filter((owner) => owner !== ''));
-  return owners.size === 0 ? '' : namesAndMore([...owners].sort(compareNames), NAMED_OWNERS);
+  const cells = [...new Set(group.flatMap(({ owner }) => owner || []))];
+  const owners = [...groupBy(cells, comparableName).values()].flatMap((spellings) => spellings.slice(0, 1));
+  return namesAndMore(owners.sort(compareNames), NAMED_OWNERS);
 }

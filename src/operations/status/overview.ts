@@ -11,6 +11,7 @@ import { endOfWaitingTime } from '../../gate/assessment/retirement.ts';
 import { WAITING_DAYS } from '../../gate/waiting-time.ts';
 import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import { workOf } from '../../records/plans/work.ts';
 import type { Concern } from './concern.ts';
 import { concernsOf } from './concerns.ts';
 import { type FollowedMigration, findMigration, usedMigration } from './followed-migration.ts';
@@ -23,6 +24,7 @@ import type { RunRecord } from './run-record.ts';
 import { type Standing, standingOf } from './standing.ts';
 import { checkOf } from './suggested-commands.ts';
 import { distinctName, editedSentence, foundSentence, futureSentences } from './verdicts.ts';
+import type { FilterNotice } from './view-filter.ts';
 
 /** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
 export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
@@ -56,10 +58,12 @@ export interface Overview {
   readonly newestRun: string | undefined;
   /** The names of the simulated devices that runs or checks have used. */
   readonly simulated: readonly string[];
+  /** Set if the overview has only the objects of one owner or wave. */
+  readonly filter?: FilterNotice;
 }
 
-export function overviewOf(runs: KnownRuns): Overview {
-  const places = placesIn(runs.ledger);
+/** `places` can have a part of the objects; see filtered-view.ts. */
+export function overviewOf(runs: KnownRuns, places = placesIn(runs.ledger)): Overview {
   const migration = findMigration(runs.ledger, {});
   const standing = migration && standingOf(runs, migration, { places, namesAll: true });
   const counts = Object.fromEntries(Object.keys(PLACES).map((name) => [name, 0])) as Record<Place, number>;
@@ -94,7 +98,7 @@ export function overviewOf(runs: KnownRuns): Overview {
     sentence:
       [
         ...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay),
-        ...fileSentences(runs.ledger),
+        ...fileSentences(places.files, runs.records),
       ].join(' ') || 'No run has moved a key yet.',
     knowledge: [...runs.records.flatMap(absenceIn), ...futureSentences(runs.records), ...knowledgeOf(runs.ledger)],
     concerns,
@@ -174,14 +178,22 @@ function keySentences(
   ];
 }
 
-function fileSentences({ files }: Ledger): readonly string[] {
-  const all = [...files.states];
+function fileSentences(all: Places['files'], records: readonly RunRecord[]): readonly string[] {
   const [data, others] = [all.filter(({ place }) => place !== null), all.filter(({ place }) => place === null)];
   const inPlace = data.filter(({ place, state }) => place === 'in-place' && state !== 'failed').length;
-  const done = others.filter(({ state }) => state === 'done').length;
-  const sentence = (many: number, of: number, what: string): readonly string[] =>
-    of === 0 ? [] : [`${count(many)} of ${keys(of, 'file')} ${many === 1 ? 'is' : 'are'} ${what}.`];
-  return [...sentence(inPlace, data.length, 're-encrypted and in place'), ...sentence(done, others.length, 'done')];
+  const certifying = new Set(records.flatMap(({ run, plan }) => (workOf(plan).kind === 'certify' ? run : [])));
+  const [certificates, rest] = [
+    others.filter(({ run }) => certifying.has(run)),
+    others.filter(({ run }) => !certifying.has(run)),
+  ];
+  const doneOf = (files: Places['files']): number => files.filter(({ state }) => state === 'done').length;
+  const sentence = (many: number, of: number, noun: string, what: string): readonly string[] =>
+    of === 0 ? [] : [`${count(many)} of ${keys(of, noun)} ${many === 1 ? 'is' : 'are'} ${what}.`];
+  return [
+    ...sentence(inPlace, data.length, 'file', 're-encrypted and in place'),
+    ...sentence(doneOf(certificates), certificates.length, 'new certificate', 'stored on the target'),
+    ...sentence(doneOf(rest), rest.length, 'file', 'done'),
+  ];
 }
 
 /** Another login may still see the key, so people must know what the end of its concern rests on. */

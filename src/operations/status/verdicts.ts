@@ -3,6 +3,7 @@
 import { isEditedSince } from '../../gate/assessment/open-keys.ts';
 import { destroyingRuns } from '../../gate/assessment/places.ts';
 import { count, dayOf, quantity, time } from '../../primitives/encoding/quantities.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { NamedDevice } from '../../records/ledger/facts.ts';
 import type { CheckSummary, Ledger } from '../../records/ledger/ledger.ts';
 import { MAX_CLOCK_SKEW_MS } from '../../records/order/moment.ts';
@@ -74,11 +75,18 @@ export function deviceVerdicts({ ledger, records, unreadable }: KnownRuns): read
   return verdicts;
 }
 
+/** Grounds begin with "This", which is unclear where those of a check and of a destruction stand together. */
+export const withSubject = (subject: string, grounds: string): string =>
+  grounds.replace(/^This(?= rests on)/, () => subject);
+
 function destructionsOn(serial: string, ledger: Ledger, records: readonly RunRecord[]): readonly string[] {
-  const runs = new Set(destroyingRuns(ledger, serial));
-  return records.flatMap(({ run, plan: { grounds } }) =>
-    runs.has(run) && grounds !== undefined ? `Run ${run} has destroyed keys. ${grounds.join(' ')}` : [],
-  );
+  const keysOfRuns = groupBy(destroyingRuns(ledger, serial), (run) => run);
+  return records.flatMap(({ run, plan: { grounds } }) => {
+    const destroyed = keysOfRuns.get(run)?.length;
+    if (destroyed === undefined || grounds === undefined) return [];
+    const basis = withSubject('That destruction', grounds.join(' '));
+    return `Run ${run} has destroyed ${quantity(destroyed, 'key')}. ${basis}`;
+  });
 }
 
 function stateOfCheck(check: CheckSummary, unreadable: readonly string[]): DeviceVerdict['state'] {

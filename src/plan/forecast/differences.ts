@@ -6,7 +6,7 @@ import { groupBy } from '../../primitives/lists-by-key.ts';
 import { MAX_NAMED_KEYS, usesInWords } from '../../records/plans/lost-uses.ts';
 import type { CountedDifference } from '../../records/plans/model.ts';
 
-const lossesByUsage = (differences: readonly Difference[]): readonly Difference[] =>
+export const lossesByUsage = (differences: readonly Difference[]): readonly Difference[] =>
   differences.filter(({ usage }) => usage !== undefined);
 
 /** Returns the note for an item whose new key gets one usage and so loses uses, or undefined. */

@@ -50,7 +50,10 @@ export interface PlanItem {
   readonly isTrustOpen?: true;
   /** For a key that cannot be switched off: the statement that no application uses it. */
   readonly unused?: string;
-  /** For a key that the run destroys: the names in `allow_lost` of all that its copy or successor lacks. */
+  /**
+   * Names of `allow_lost`. For a key that the run destroys: all that its copy or successor lacks. For a key that gets
+   * one usage in a key service: the uses that it gives up.
+   */
   readonly lacks?: readonly string[];
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
   readonly refutes?: true;

@@ -13,6 +13,7 @@ import type { Decision } from '../../../records/ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../../../records/ledger/findings.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../../../records/ledger/records.ts';
+import type { CheckDocument } from '../../report/documents.ts';
 
 export interface CheckRow extends Pick<CheckResult, 'finding' | 'reason' | 'statement' | 'trustStatement' | 'blocked'> {
   readonly label: string;
@@ -51,6 +52,8 @@ export interface CheckReport {
   readonly notes: readonly string[];
   /** Set if copies lack uses to whose loss nobody has consented. */
   readonly lostUses?: LostUses | undefined;
+  /** Set if `groups` have only the objects of one owner or wave. */
+  readonly filter?: CheckDocument['filter'];
 }
 
 export interface LostUses {
@@ -164,6 +167,7 @@ export const checkJson = ({
   isComplete,
   notes,
   lostUses,
+  filter,
 }: CheckReport) => ({
   old: head.device.name,
   new: head.others.map(({ name }) => name),
@@ -173,6 +177,7 @@ export const checkJson = ({
   ...(canGo && head.grounds && { grounds: { ...head.grounds, sentences: groundsInWords(head.grounds) } }),
   ...(!canGo && head.laterNotes?.length ? { laterNotes: head.laterNotes } : {}),
   ...(lostUses === undefined ? {} : { lostUses }),
+  ...(filter && { filter }),
   counts: Object.fromEntries(groups.map((group) => [group.name, group.rows.length])),
 });
 

@@ -2,35 +2,59 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { findRun } from '../../project/find-run.ts';
-import { forEachRun, knownRuns, unreadableRuns } from '../../project/read-ledger.ts';
+import { knownRuns } from '../../project/read-ledger.ts';
+import { type OwnedRuns, readOwners } from '../../project/read-owners.ts';
 import { AllRuns } from '../../report/all-runs.ts';
 import type { KnownRuns } from '../../status/known-runs.ts';
 import { type Overview, overviewOf } from '../../status/overview.ts';
 import { deviceVerdicts } from '../../status/verdicts.ts';
+import { type FilterOptions, isFiltering } from '../../status/view-filter.ts';
+
+type Options = FilterOptions & { readonly home: string };
 
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
-export async function overviewIn(home: string): Promise<Overview> {
-  return await overviewOfKnown(home, await knownRuns(home));
+export async function overviewIn(home: string, { owner, wave }: FilterOptions = {}): Promise<Overview> {
+  if (!isFiltering({ owner, wave })) return await overviewOfKnown(home, await knownRuns(home));
+  const { known, view } = await readOwners({ home, owner, wave });
+  await requireRecords(home, known);
+  return view?.overview() ?? overviewOf(known);
 }
 
-/** Writes the page of the whole migration. `collected` has the runs, if the caller has read them already. */
-export async function* migrationPageIn(home: string, collected?: AllRuns): AsyncIterable<string> {
+export type CollectedRuns = OwnedRuns & { readonly all: AllRuns };
+
+/** Runs that cannot be read are named in `all.unreadable`. `AllRuns` explains `isMapping`. */
+export async function readAllRuns({ home, owner, wave }: Options, isMapping = false): Promise<CollectedRuns> {
+  const all = new AllRuns(isMapping);
+  const owned = await readOwners({ home, owner, wave }, (record) => all.add(record));
+  all.unreadable.push(...owned.known.unreadable);
+  if (isMapping) await all.addPresentNames(home);
+  all.assign(owned.known.ledger, owned.ownership, owned.view);
+  return { ...owned, all };
+}
+
+/** Writes the page of the whole migration, or with a filter the page for one owner or wave. */
+export async function* migrationPageIn(home: string, { all, known, view }: CollectedRuns): AsyncIterable<string> {
+  const verdicts = deviceVerdicts(known);
+  if (view !== undefined) {
+    await requireRecords(home, known);
+    yield* (await import('../../report/owner-page.ts')).ownerPage(all, view, verdicts);
+    return;
+  }
   const [{ allRunsPage }, { runningCode }] = await Promise.all([
     import('../../report/all-runs-page.ts'),
     import('./build.ts'),
   ]);
-  const all = collected ?? new AllRuns();
-  const known = await knownRuns(home, collected === undefined ? (record) => all.add(record) : undefined);
-  const overview = await overviewOfKnown(home, known);
-  all.checks = known.ledger.checks;
-  yield* allRunsPage(all, { overview, verdicts: deviceVerdicts(known), build: runningCode() });
+  yield* allRunsPage(all, { overview: await overviewOfKnown(home, known), verdicts, build: runningCode() });
+}
+
+async function requireRecords(home: string, { records, unreadable, ledger }: KnownRuns, next?: string): Promise<void> {
+  if (records.length + unreadable.length + ledger.checks.size === 0) await findRun(home, undefined, next);
 }
 
 async function overviewOfKnown(home: string, known: KnownRuns): Promise<Overview> {
   const manifest = known.ledger.files.hasLists ? undefined : manifestBeside(home);
   const overview = overviewOf({ ...known, manifest });
-  if (known.records.length + known.unreadable.length + known.ledger.checks.size === 0)
-    await findRun(home, undefined, overview.standing?.next.command ?? undefined);
+  await requireRecords(home, known, overview.standing?.next.command ?? undefined);
   return overview;
 }
 
@@ -48,13 +72,4 @@ function manifestBeside(home: string): string | undefined {
     // The overview then suggests the usual name.
     return undefined;
   }
-}
-
-/** Runs that cannot be read are named in `unreadable`. Rejects with `run-unknown` if there are no runs. */
-export async function allRunsIn(home: string, isMapping = false): Promise<AllRuns> {
-  await findRun(home);
-  const all = new AllRuns(isMapping);
-  all.unreadable.push(...unreadableRuns(await forEachRun(home, (record) => all.add(record))));
-  if (isMapping) await all.addPresentNames(home);
-  return all;
 }

@@ -13,8 +13,6 @@ import { refreshRun } from '../../../records/journal/run-store.ts';
 import { openJournal } from '../../../records/journal/sqlite/sqlite-journal.ts';
 import type { Caller } from '../../caller.ts';
 import { findRun } from '../../project/find-run.ts';
-import { knownRuns } from '../../project/read-ledger.ts';
-import { AllRuns } from '../../report/all-runs.ts';
 import { isOver, type RunRecord, readRunRecord } from '../../status/run-record.ts';
 import { LIST, runFiles, SIGNATURE, type Subject, subjectOfRun, timeStampRequest, withList } from './evidence.ts';
 import {
@@ -24,7 +22,7 @@ import {
   stateOf,
   subjectOfMigration,
 } from './evidence-of-migration.ts';
-import { overviewIn } from './read-overview.ts';
+import { overviewIn, readAllRuns } from './read-overview.ts';
 
 export interface Assignment {
   /** Absolute path. */
@@ -98,8 +96,7 @@ function requireFinished({ run, state }: RunRecord): void {
 }
 
 async function writeMigration(home: string, write: Write): Promise<MigrationState> {
-  const all = new AllRuns();
-  const known = await knownRuns(home, (record) => all.add(record));
+  const { all, known } = await readAllRuns({ home });
   if (known.unreadable.length > 0)
     throw new KeyferryError('journal-damaged', `${known.unreadable.join(' ')} Nothing was written.`, {
       hint: 'Restore what cannot be read from a backup of the state directory, or write the evidence of single runs.',

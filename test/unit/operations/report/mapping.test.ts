@@ -53,9 +53,9 @@ async function linesOf(lines: AsyncIterable<string>): Promise<string[]> {
 
 it('lists the keys that are on the target, and no others', async () => {
   expect((await linesOf(mappingCsv(mappingsOf(record)))).slice(1)).toEqual([
-    'pay entry/1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,arn:1,alias/pay,aes,moved,,,object 0x01,object 0x02,unproven,,,,',
-    'pay.entry.1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,already there,,,object 0x01,object 0x02,unproven,,,,',
-    'stuck,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,replaced,pay.csr,,object 0x01,object 0x02,no,,,,',
+    'pay entry/1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,arn:1,alias/pay,aes,moved,,,object 0x01,object 0x02,unproven,,,,,',
+    'pay.entry.1,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,already there,,,object 0x01,object 0x02,unproven,,,,,',
+    'stuck,secret,aes,old-hsm,01,new-hsm,02,pay entry/1,,,aes,replaced,pay.csr,,object 0x01,object 0x02,no,,,,,',
   ]);
   const [json = ''] = await linesOf(mappingJson(mappingsOf(record)));
   expect(JSON.parse(json)).toMatchObject({
