@@ -78,11 +78,16 @@ async function checkAndShow(
   if (migration !== null) await recordMigration(options.home, migration);
   await showCheck(screen, { report, unusedRows, explained }, options);
   if (writeLeave !== undefined) {
-    const { leaveCsv } = await import('../../operations/migration/check/leave-csv.ts');
-    await writeFile(writeLeave, leaveCsv(objects), { flag: 'wx' }).catch((error: unknown) => {
+    const { candidatesToLeave, leaveCsv } = await import('../../operations/migration/check/leave-csv.ts');
+    const { readOwners } = await import('../../operations/project/read-owners.ts');
+    const { ownership } = await readOwners({ ...options, migrationFile: migration?.file });
+    const candidates = candidatesToLeave(objects, ownership, report.head.device.serial);
+    await writeFile(writeLeave, leaveCsv(candidates), { flag: 'wx' }).catch((error: unknown) => {
       throw fileError(error, `${writeLeave} cannot be written`);
     });
-    const rows = `${writeLeave} lists ${keys(report.filter?.open ?? report.open, 'object')}.`;
+    const waiting = (report.filter?.open ?? report.open) - candidates.length;
+    const others = waiting === 0 ? '' : `, and leaves out ${keys(waiting, 'object')} that a wave will bring`;
+    const rows = `${writeLeave} lists ${keys(candidates.length, 'object')}${others}.`;
     if (!options.json)
       await screen.note(
         escapeControls(`${rows} Fill in by and reason for those that stay behind, and delete the other rows.`),
