@@ -2,8 +2,10 @@
 
 import { materialOf, readIfThere, refOn } from '../device/proof/material.ts';
 import { type KeyRecord, type Locator, labelHex } from '../primitives/keys/key-record.ts';
-import type { Decision } from '../records/ledger/entry.ts';
+import type { Justification } from '../records/ledger/entry.ts';
 import { FINDINGS } from '../records/ledger/findings.ts';
+import { namedKey } from '../records/plans/key-list.ts';
+import { discardOf } from './assessment/dossier.ts';
 import type { GateContext } from './context.ts';
 import { describe } from './copy/describe.ts';
 import type { CopyDescription } from './copy/description.ts';
@@ -50,7 +52,9 @@ export interface KeyAtRisk extends Surroundings {
   readonly copy: CopyDescription | undefined;
   readonly noun: 'copy' | 'successor';
   /** Set if a person has left the key behind, and thereby accepts a substitute that is weak or cannot be compared. */
-  readonly decision: Decision | undefined;
+  readonly decision: Justification | undefined;
+  /** Set if a person has decided to destroy the key. That waives its copy, and all that is asked of a copy. */
+  readonly discard?: Justification | undefined;
 }
 
 export interface CopyAtRisk extends Surroundings {
@@ -92,7 +96,7 @@ async function readKey(context: GateContext, question: KeyQuestion): Promise<Key
   const stays = new WhatStays(context, [question.device, ...(question.laterLosses ?? [])]);
   const record = (await replacedOldest(context, question.record, own)) ?? question.record;
   const old = new OldKey(own.bound, record, ledger.find(record), options.salt);
-  const writtenLosses = ledger.consentsOf(record.locator.serial).flatMap(({ allowedLosses = [] }) => allowedLosses);
+  const writtenLosses = ledger.lossesOf(namedKey(record));
   const search: SubstituteSearch = {
     old,
     others: stays.devices,
@@ -106,8 +110,9 @@ async function readKey(context: GateContext, question: KeyQuestion): Promise<Key
   // A check reads the list of decisions itself, because the ledger has only those of the last check.
   const decision = kind !== 'check' && isDecidable(substitute) ? old.entry?.decision : undefined;
   const copy = substitute.kind === 'none' ? undefined : describe(context, old, substitute);
+  const discard = question.isOfMigration ? discardOf(ledger, old.entry) : question.discard;
   const noun = substitute.kind === 'successor' ? 'successor' : 'copy';
-  return { what: 'key', kind, question, context, stays, own, old, search, substitute, copy, noun, decision };
+  return { what: 'key', kind, question, context, stays, own, old, search, substitute, copy, noun, decision, discard };
 }
 
 /** A decision accepts a copy with fewer uses, but not one that is disabled or about to be deleted. */

@@ -23,7 +23,8 @@ import { formsOfName } from '../primitives/keys/key-name.ts';
 import { type KeyRecord, type KeyRef, type Locator, USAGE_ATTRIBUTES } from '../primitives/keys/key-record.ts';
 import { isAbility, RESTRICTION_NAMES } from '../primitives/keys/restrictions.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
-import { type Answer, open } from './answers.ts';
+import { namedKey } from '../records/plans/key-list.ts';
+import { type Answer, met, open } from './answers.ts';
 import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.ts';
 import { GateContext, type GateOptions } from './context.ts';
 import { describedCopies } from './copy/describe.ts';
@@ -70,7 +71,7 @@ export class Gate {
     const atRisk = await readObjectAtRisk(this.#context, question);
     const verdict = await askNeeds(atRisk);
     const answers = { ...verdict.answers };
-    for (const name of needsOf(atRisk)) answers[name] ??= await NEEDS[name].judge(atRisk).catch(asUnreadable);
+    for (const name of needsOf(atRisk)) answers[name] ??= await answerOf(name, atRisk).catch(asUnreadable);
     return { ...verdict, answers };
   }
 
@@ -161,8 +162,8 @@ export class Gate {
   }
 
   /** True if a migration of the key's device accepts this loss. */
-  hasConsent({ locator }: KeyRecord, loss: string): boolean {
-    return this.ledger.consentsOf(locator.serial).some(({ allowedLosses }) => allowedLosses?.includes(loss));
+  hasConsent(key: KeyRecord, loss: string): boolean {
+    return this.ledger.lossesOf(namedKey(key)).includes(loss);
   }
 }
 
@@ -170,11 +171,16 @@ function needsOf({ kind }: ObjectAtRisk): readonly NeedName[] {
   return NEED_NAMES.filter((name) => [...NEEDS[name].blocks, ...NEEDS[name].warns].includes(kind));
 }
 
+function answerOf(name: NeedName, atRisk: ObjectAtRisk): Promise<Answer> {
+  const discard = atRisk.what === 'key' && NEEDS[name].isAboutCopy ? atRisk.discard : undefined;
+  return discard === undefined ? NEEDS[name].judge(atRisk) : Promise.resolve(met(atRisk.stays.discard(discard)));
+}
+
 async function askNeeds(atRisk: ObjectAtRisk): Promise<Verdict> {
   const names = needsOf(atRisk);
   const answers: Answers = {};
   for (const name of names) {
-    const answer = await NEEDS[name].judge(atRisk);
+    const answer = await answerOf(name, atRisk);
     answers[name] = answer;
     if (answer.state !== 'open' || !NEEDS[name].blocks.includes(atRisk.kind)) continue;
     // The verdict about a key without a complete substitute also names a listed file that needs the key.

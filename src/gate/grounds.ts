@@ -1,7 +1,7 @@
 /** Counts what the verdicts of the gate rest on: things that keyferry has tried, and things that people have stated. */
 import { quantity } from '../primitives/encoding/quantities.ts';
 import { compareNames } from '../primitives/encoding/wording.ts';
-import type { Decision } from '../records/ledger/entry.ts';
+import type { Justification } from '../records/ledger/entry.ts';
 import type { Grounds, RenamedKeys, TakenUses } from '../records/ledger/records.ts';
 import type { Met } from './answers.ts';
 import type { Answers } from './verdict.ts';
@@ -32,8 +32,8 @@ export class GroundsCounter {
   #renamed: RenamedKeys = { keys: 0, names: [] };
 
   /** Adds the answers about a key that the gate has cleared. */
-  add(answers: Answers): void {
-    const count = answers.key?.state === 'met' ? KEY_COUNTS[answers.key.proof.kind] : undefined;
+  add(answers: Answers, isDiscarded = false): void {
+    const count = answers.key?.state === 'met' && !isDiscarded ? KEY_COUNTS[answers.key.proof.kind] : undefined;
     if (count !== undefined) this.#keys[count] += 1;
     for (const answer of Object.values(answers)) {
       if (answer.state !== 'met') continue;
@@ -57,7 +57,7 @@ export class GroundsCounter {
     this.#renamed = { keys: keys + 1, names: first };
   }
 
-  addDecision({ by, reason }: Decision): void {
+  addDecision({ by, reason }: Justification): void {
     this.#statements.add(`${by}: ${reason}`);
   }
 

@@ -46,7 +46,9 @@ async function useOfKey({ context, old }: KeyAtRisk, uses: readonly RecordedUse[
 
 function presentStatements({ context, question, old }: KeyAtRisk): readonly string[] {
   if (question.unused !== undefined) return [question.unused];
-  return context.ledger.consentsOf(old.record.locator.serial).flatMap(({ unused }) => unused ?? []);
+  const { ledger } = context;
+  const migrations = ledger.consentsOf(old.record.locator.serial);
+  return migrations.flatMap((choices) => ledger.statements.of('unused', old.record, choices) ?? []);
 }
 
 async function judgeUse(key: KeyAtRisk, use: RecordedUse, stated: UnusedStatement | undefined): Promise<Answer> {

@@ -37,6 +37,8 @@ interface Row<Kind extends QuestionKind> {
   readonly blocks: readonly Kind[];
   /** The kinds of questions that ask the need only so that their plan can warn. A rollback can undo each of them. */
   readonly warns: readonly SwitchOffKind[];
+  /** True if the need asks only for a copy or about one, so that the disposition `destroy` waives it. */
+  readonly isAboutCopy?: true;
   /** The proof. It asks the devices, and only it lets a key go. */
   readonly judge: (atRisk: NoInfer<ObjectOf<Kind>>) => Promise<Answer>;
   /** Says from the records what the proof will ask for. Absent if only a device can show that the need is open. */
@@ -70,6 +72,7 @@ export const NEEDS = {
     title: 'the escrow',
     blocks: WITH_SUBSTITUTE,
     warns: [],
+    isAboutCopy: true,
     judge: escrow,
   }),
   material: need({
@@ -84,6 +87,7 @@ export const NEEDS = {
     title: 'the key itself',
     blocks: [...WITH_SUBSTITUTE, ...PLANNED, 'rollback', 'clean-up'],
     warns: ['bare-switch-off'],
+    isAboutCopy: true,
     judge: keyItself,
     foresee: foreseeKey,
     remedies: KEY_REMEDIES,
@@ -92,18 +96,21 @@ export const NEEDS = {
     title: 'the KMS key in its row',
     blocks: WITH_SUBSTITUTE,
     warns: [],
+    isAboutCopy: true,
     judge: preparedKey,
   }),
   'kms-usage': need({
     title: 'the usage in its row',
     blocks: WITH_SUBSTITUTE,
     warns: [],
+    isAboutCopy: true,
     judge: listedUsage,
   }),
   uses: need({
     title: 'uses, users and restrictions',
     blocks: [...WITH_SUBSTITUTE, 'rollback', 'clean-up'],
     warns: ['bare-switch-off'],
+    isAboutCopy: true,
     judge: uses,
     remedies: USE_REMEDIES,
   }),
@@ -111,6 +118,7 @@ export const NEEDS = {
     title: 'certificates',
     blocks: WITH_SUBSTITUTE,
     warns: ['bare-switch-off'],
+    isAboutCopy: true,
     judge: certificates,
     foresee: foreseeCertificates,
     remedies: CERTIFICATE_REMEDIES,
@@ -127,6 +135,7 @@ export const NEEDS = {
     title: 'the hash of its HMACs',
     blocks: WITH_SUBSTITUTE,
     warns: [],
+    isAboutCopy: true,
     judge: hmacHash,
     foresee: foreseeHash,
     remedies: HASH_REMEDIES,
@@ -150,6 +159,7 @@ export const NEEDS = {
     title: 'its names',
     blocks: ['check', 'destroy'],
     warns: [],
+    isAboutCopy: true,
     judge: names,
     remedies: NAME_REMEDIES,
   }),

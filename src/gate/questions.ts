@@ -1,6 +1,8 @@
 /** Every question to the gate is the same: what is lost if this goes? "This" is a use, a key, a copy or a file. */
+
 import type { KeyRecord, KeyRef, Locator, Usage } from '../primitives/keys/key-record.ts';
 import type { Consent } from '../records/ledger/current-migration.ts';
+import type { Justification } from '../records/ledger/entry.ts';
 import type { FreshArrival } from './find-substitute.ts';
 
 export interface KeyQuestion extends Consent {
@@ -16,6 +18,10 @@ export interface KeyQuestion extends Consent {
   readonly isSuccessorRequired?: boolean;
   /** True for the keys of `retire`, which switches off only what it could also destroy. */
   readonly isRetired?: boolean;
+  /** True for the plans and runs of `retire`. Only they destroy a key because of its disposition. */
+  readonly isOfMigration?: boolean;
+  /** Set by a check, which has just found that the disposition `destroy` covers the key. */
+  readonly discard?: Justification | undefined;
   /** True if the step switches decryption off, and its playbook has no step that switches public keys off. */
   readonly endsDecryption?: boolean;
   /** Set if the key keeps its uses, and the step records this statement that no application needs them. */

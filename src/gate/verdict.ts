@@ -40,11 +40,17 @@ export function verdictOf(atRisk: ObjectAtRisk, answers: Answers, blocking: Need
   const lacking = new Set([...(lost ?? []), ...waived, ...taken]);
   const lacks = lacking.size === 0 ? undefined : [...lacking];
   const common = { copy, salt, lost, lacks, unshared, isBlocked, answers, refutes: refutesLedger(atRisk) };
-  if (blocking === undefined || refusal === undefined) return { ...common, ...clearanceOf(substitute, answers) };
+  const isDiscarded = atRisk.discard !== undefined && !FINDINGS[substitute.finding].mayGo;
+  if (blocking === undefined || refusal === undefined) {
+    const proof = isDiscarded && answers.key?.state === 'met' ? answers.key.proof : undefined;
+    return { ...common, ...(proof ? { finding: 'discarded', reason: proof.text } : clearanceOf(substitute, answers)) };
+  }
   // People may leave a key without a substitute behind, so they must learn of a listed file that needs it.
   const files = ABOUT_SUBSTITUTE.includes(blocking) ? ifOpen(answers.files) : undefined;
   const { reason, file } = refusal.changed === undefined ? (files ?? refusal) : { ...files, reason: refusal.reason };
-  const { finding, changed, cause } = refusal;
+  const { changed, cause } = refusal;
+  const isUnreleased = isDiscarded && (refusal.finding === 'open-data' || refusal.finding === 'open-trust');
+  const finding = isUnreleased ? 'unreleased' : refusal.finding;
   return { ...common, finding, reason, file, changed, cause, lost: refusal.lost ?? lost };
 }
 

@@ -7,7 +7,7 @@ import type { BoundDevice } from '../device/adapter.ts';
 import { isOneDevice } from '../device/serial-numbers.ts';
 import { quantity } from '../primitives/encoding/quantities.ts';
 import { type Locator, labelText } from '../primitives/keys/key-record.ts';
-import type { Decision } from '../records/ledger/entry.ts';
+import type { Justification } from '../records/ledger/entry.ts';
 import type { Folder } from '../records/ledger/folders.ts';
 import type { GateContext } from './context.ts';
 import type { CopyDescription } from './copy/description.ts';
@@ -127,8 +127,12 @@ export class WhatStays {
     return new Proof('consent', 'it has no copy or successor, which without_successor accepts');
   }
 
-  decision({ by, reason }: Decision): Proof {
+  decision({ by, reason }: Justification): Proof {
     return new Proof('decision', `it is left behind by ${by}: ${reason}`);
+  }
+
+  discard({ by, reason }: Justification): Proof {
+    return new Proof('decision', `${by} has decided to destroy it: ${reason}`);
   }
 
   /** Only a plan may rely on this, because it changes nothing. */

@@ -5,7 +5,9 @@
 
 import type { KeyRecord } from '../primitives/keys/key-record.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
-import { type Listing, namedKey, statementOf } from '../records/plans/key-list.ts';
+import { decidedIn } from '../records/plans/decision.ts';
+import { type Listing, namedKey } from '../records/plans/key-list.ts';
+import { discardOf } from './assessment/dossier.ts';
 
 export interface PlannedRetirement {
   /** The name of the migration. */
@@ -29,12 +31,15 @@ export function whyWithdrawn(ledger: Ledger, { migration, key, listing, signed }
   if (reason !== null) return reason;
   if (decision !== undefined) return `it is left behind by ${decision.by}: ${decision.reason}`;
   if (!ledger.migrationsOf(key.locator.serial).includes(own)) return `${own.file} names another old device now`;
+  const isDiscarded = listing !== undefined && decidedIn(listing, 'disposition') === 'destroy';
+  if (isDiscarded && discardOf(ledger, ledger.find(key)) === undefined)
+    return 'the decision to destroy it has changed since this run was planned';
   if (signed === undefined) return null;
-  const planned = statementOf(listing);
+  const planned = listing && decidedIn(listing, 'elsewhere');
   if (planned !== undefined)
-    return ledger.rowStatementOf(key, choices) === planned
+    return ledger.statements.ownOf('elsewhere', key, choices) === planned
       ? null
-      : 'its statement in the list of keys has changed since this run was planned';
+      : 'its statement "elsewhere" has changed since this run was planned';
   if (choices.statement === signed) return null;
   return choices.statement === undefined
     ? `the statement "elsewhere" is no longer in ${own.file}`

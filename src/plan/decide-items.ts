@@ -25,6 +25,7 @@ import { isTooLongToTry } from '../primitives/keys/trial.ts';
 import { groupBy } from '../primitives/lists-by-key.ts';
 import { SamePaths } from '../primitives/storage/same-path.ts';
 import { rollbacksOf } from '../records/ledger/way-back.ts';
+import { inputsFor } from '../records/plans/decision.ts';
 import { namedSuccessorIn, preparedCellIn } from '../records/plans/key-list.ts';
 import type { PlanItem } from '../records/plans/model.ts';
 import { type Draft, newDraft } from './draft.ts';
@@ -35,7 +36,7 @@ import { ChangedKeys } from './steps/changed-keys.ts';
 import { provesCopy, uncomparedArrival } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
 import { fileStepsOf, writesFile } from './steps/file-steps.ts';
-import { factOf, provingService, stepsBefore } from './steps/gated-steps.ts';
+import { factOf, isPlannedDiscard, provingService, stepsBefore } from './steps/gated-steps.ts';
 import { whyItemIsLeftOut, whyLeftOut } from './steps/left-out-steps.ts';
 import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts';
 import { withChanges } from './steps/preview-changes.ts';
@@ -274,7 +275,9 @@ function draftOf(
     isTried && !isTooLongToTry(source.record),
   );
   const cells = { namedSuccessor: namedSuccessorIn(source), preparedCell: preparedCellIn(source) };
-  return { ...newDraft({ inputs, steps, key }, source.record), ...cells, changedKeys };
+  const draft = newDraft({ inputs: inputsFor(inputs, source), steps, key }, source.record);
+  const isDiscard = context.migration !== undefined && isPlannedDiscard({ source });
+  return { ...draft, ...cells, ...(isDiscard && { isDiscard }), changedKeys };
 }
 
 /**

@@ -21,6 +21,8 @@ export interface Draft {
   namedSuccessor?: string | undefined;
   /** The cell under `kms-key`; see service-keys.ts. */
   preparedCell?: string | undefined;
+  /** True if a stage of `retire` takes the key because of the disposition `destroy`. */
+  isDiscard?: boolean;
   /** `move` until a finding changes it. */
   action: 'move' | 'skip' | 'block' | 'duplicate';
   readonly reasons: string[];

@@ -2,16 +2,34 @@
  * Turns additions to `migration.yaml` into one block that people can paste. The block fits the file as it is: it joins
  * the sections that exist, with their indentation. keyferry never changes the file itself.
  */
-import { isCollection, isMap, isNode, isScalar, type Pair, parseDocument, stringify, type YAMLMap } from 'yaml';
+
+import {
+  isCollection,
+  isMap,
+  isNode,
+  isScalar,
+  isSeq,
+  type Pair,
+  parse,
+  parseDocument,
+  stringify,
+  type YAMLMap,
+} from 'yaml';
+import { groupBy } from '../primitives/lists-by-key.ts';
 import { decodeText, readSource, stripByteOrderMark } from '../primitives/storage/text.ts';
 import { Problems } from './source-tree.ts';
 
 /** One line to add. */
 export interface Addition {
   /** Absent for a field at the top of the file. */
-  readonly section?: 'inputs' | 'trust';
-  /** Absent for an entry of the list `trust`. */
-  readonly name?: string;
+  readonly section?: 'inputs' | 'decisions';
+  /** For `decisions`: the names under `keys`, in YAML. The lines with the same names form one entry. */
+  readonly keys?: readonly string[];
+  /** A comment behind these names. */
+  readonly about?: string | undefined;
+  /** For `decisions`: true if the line takes the place of this field in an entry with the same names. */
+  readonly replaces?: boolean;
+  readonly name: string;
   /** In YAML, on one line. */
   readonly value: string;
   /** True if the line is commented out until a person chooses it. */
@@ -82,18 +100,42 @@ class Draft {
   add(additions: readonly Addition[]): void {
     // A choice that somebody has pasted, whether chosen or not, is not offered a second time.
     const present = new Set(this.lines.map((line) => line.trim()));
-    const isPresent = (addition: Addition): boolean => present.has(lineOf(addition, ''));
-    const added = additions.filter((addition) => !isPresent(addition) && !isPresent({ ...addition, isChoice: false }));
+    const isPresent = (addition: Addition): boolean =>
+      addition.keys === undefined
+        ? [addition, { ...addition, isChoice: false }].some((each) => present.has(lineOf(each, '')))
+        : this.#isInEntry(addition);
+    const added = additions.filter((addition) => !isPresent(addition));
     const inSection = (name: Addition['section']) => added.filter(({ section }) => section === name);
-    const sections = (['inputs', 'trust'] as const).filter((name) => inSection(name).length > 0);
+    const sections = (['inputs', 'decisions'] as const).filter((name) => inSection(name).length > 0);
     const missing = sections.filter((name) => this.#field(name) === undefined);
     for (const name of sections) if (!missing.includes(name)) this.#extend(name, inSection(name));
     const fields = [
       ...inSection(undefined).map((addition) => lineOf(addition, '')),
-      ...missing.flatMap((name) => [`${name}:`, ...inSection(name).map((addition) => lineOf(addition, '  '))]),
+      ...missing.flatMap((name) => [`${name}:`, ...linesOfSection(inSection(name), '  ')]),
     ];
     const indent = this.#indentOf(rootOf(this.lines)?.items[0]?.key);
     this.lines.splice(this.#end ?? this.#endOfDocument(), 0, ...fields.map((line) => indent + line));
+  }
+
+  /** Replaces the field, if the addition says so. */
+  #isInEntry(addition: Addition): boolean {
+    const list = this.#field('decisions')?.value;
+    const names = JSON.stringify(parse(`[${addition.keys?.join(', ')}]`));
+    for (const entry of isSeq(list) ? list.items : []) {
+      if (JSON.stringify(pairIn(entry, 'keys')?.value) !== names || !isMap(entry) || entry.flow) continue;
+      const field = pairIn(entry, addition.name);
+      if (field !== undefined && addition.replaces) {
+        const { start, end } = this.#spanOf(field);
+        const indent = /^[ -]*/.exec(this.lines[start] ?? '')?.[0] ?? '';
+        this.lines.splice(start, end - start, lineOf(addition, indent));
+        return true;
+      }
+      const { start } = this.#spanOf(asPair(entry));
+      const end = this.lines.findIndex((line, at) => at > start && /^\s*- |^[^\s#]/.test(line));
+      const own = this.lines.slice(start, end === -1 ? undefined : end).map((line) => line.replace(/^[\s#]*/, ''));
+      if (addition.isChoice && own.some((line) => line.startsWith(`${addition.name}: ${addition.value}`))) return true;
+    }
+    return false;
   }
 
   #field(name: string): Pair | undefined {
@@ -102,11 +144,12 @@ class Draft {
 
   #extend(section: string, additions: readonly Addition[]): void {
     this.#useBlockStyle(section);
-    for (const addition of additions) {
-      const field = this.#field(section);
-      if (field === undefined) return;
-      const indent = isCollection(field.value) ? this.#indentOf(field.value) : `${this.#indentOf(field.key)}  `;
-      const old = pairIn(field.value, addition.name);
+    const { key, value } = this.#field(section) ?? {};
+    const indent = isCollection(value) ? this.#indentOf(value) : `${this.#indentOf(key)}  `;
+    if (section === 'decisions')
+      this.lines.splice(this.#endOfSection(section), 0, ...linesOfSection(additions, indent));
+    for (const addition of section === 'decisions' ? [] : additions) {
+      const old = pairIn(this.#field(section)?.value, addition.name);
       if (old !== undefined && !addition.isChoice) {
         const { start, end } = this.#spanOf(old);
         this.lines.splice(start, end - start, lineOf(addition, indent));
@@ -170,8 +213,26 @@ const rangeOf = (node: unknown): readonly [number, number, number] => (isNode(no
 const asPair = (item: unknown): Pair => (isNode(item) ? { key: item, value: item } : item) as Pair;
 
 function lineOf({ name, value, isChoice, comment }: Addition, indent: string): string {
-  const text = name === undefined ? `- ${value}` : `${name}: ${value}`;
-  return `${indent}${isChoice ? '# ' : ''}${text}${comment === undefined ? '' : `   # ${comment}`}`;
+  return `${indent}${isChoice ? '# ' : ''}${name}: ${value}${commentOf(comment)}`;
+}
+
+const commentOf = (text: string | undefined): string => (text === undefined ? '' : `   # ${text}`);
+
+/** The names of the keys wrap at this width. */
+const NAMES_WIDTH = 70;
+
+function linesOfSection(additions: readonly Addition[], indent: string): readonly string[] {
+  return [...groupBy(additions, ({ keys }) => keys?.join()).values()].flatMap((entry) => {
+    const { keys, about } = entry[0] ?? {};
+    if (keys === undefined) return entry.map((addition) => lineOf(addition, indent));
+    const rows: string[] = [];
+    for (const name of keys) {
+      const fits = rows.length > 0 && `${rows.at(-1)}${name}`.length < NAMES_WIDTH;
+      rows.push(fits ? `${rows.pop()}, ${name}` : name);
+    }
+    const head = `${indent}- keys: [${rows.join(`,\n${indent}    `)}]${commentOf(about)}`;
+    return [...head.split('\n'), ...entry.map((addition) => lineOf(addition, `${indent}  `))];
+  });
 }
 
 /** Returns the one range of lines in which the two texts differ. */

@@ -3,6 +3,14 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import {
+  DECISION_FIELDS,
+  DECISION_KINDS,
+  type DecisionField,
+  JUSTIFICATION,
+  KIND_NAMES,
+  mistakesIn,
+} from '../primitives/keys/decision-kinds.ts';
 import { whyNoStatement } from '../primitives/keys/statement.ts';
 import { WITHOUT_SWITCH_OFF } from '../primitives/keys/working-key.ts';
 import { type ArgsOf, object, optional, path, required } from '../primitives/schema/shape.ts';
@@ -21,6 +29,27 @@ import {
 import { STAGES } from './stages.ts';
 import { KEBAB_PATTERN } from './symbols.ts';
 import { parseYaml } from './yaml.ts';
+
+const TEXT_FIELDS = Object.fromEntries(
+  [...KIND_NAMES.map((kind) => [kind, DECISION_KINDS[kind].description]), ...Object.entries(JUSTIFICATION)].map(
+    ([field, description]) => [field, optional({ kind: 'string', description })],
+  ),
+) as Readonly<Record<DecisionField, ReturnType<typeof optional<{ kind: 'string' }>>>>;
+
+const DECISION = object({
+  keys: optional({
+    kind: 'list',
+    of: { kind: 'string' },
+    description: 'selects keys by their labels, ids or PKCS#11 URIs',
+  }),
+  wave: optional({
+    kind: 'union',
+    of: [{ kind: 'string' }, { kind: 'integer' }],
+    description: 'selects the keys of this wave of the list of keys',
+  }),
+  owner: optional({ kind: 'string', description: 'selects the keys of this owner in the list of keys' }),
+  ...TEXT_FIELDS,
+});
 
 export const MIGRATION = object({
   keyferry: required({ kind: 'enum', values: [1], description: 'the version of the file format' }),
@@ -58,6 +87,12 @@ export const MIGRATION = object({
       'the folder into which you put the certificates of new key pairs, in PEM or DER format. Default: certificates',
     ),
   ),
+  decisions: optional({
+    kind: 'list',
+    of: DECISION,
+    description:
+      'answers about particular keys. Each entry fills columns of the list of keys for the keys that it selects',
+  }),
   trust: optional({
     kind: 'list',
     of: object({
@@ -98,7 +133,11 @@ export const MIGRATION = object({
 });
 
 /** Paths are absolute. */
-export type Migration = ArgsOf<typeof MIGRATION> & Readonly<Record<'file' | 'requests' | 'certificates', string>>;
+export type Migration = ArgsOf<typeof MIGRATION> &
+  Readonly<Record<'file' | 'requests' | 'certificates', string>> & {
+    /** The line on which each entry of these two lists begins. */
+    readonly entryLines: Readonly<Record<'decisions' | 'trust', readonly number[]>>;
+  };
 
 /** Throws `file-unreadable`, or `playbook-invalid` with all problems. */
 export function readMigration(file: string): Migration {
@@ -121,8 +160,11 @@ export function readMigration(file: string): Migration {
   if (root !== undefined && values?.deks !== undefined && values.deks === values.data)
     problems.add(root.place, 'data and deks name the same manifest; list whole files and data keys separately');
   checkTrust(root, problems);
+  for (const entry of entriesOf(root, 'decisions')) checkDecision(entry, values?.keys !== undefined, problems);
+  const linesOf = (name: string): readonly number[] => entriesOf(root, name).map(({ place }) => place.line);
+  const entryLines = { decisions: linesOf('decisions'), trust: linesOf('trust') };
   if (values !== undefined && problems.count === 0)
-    return { requests: inFolder('requests'), certificates: inFolder('certificates'), ...values, file };
+    return { requests: inFolder('requests'), certificates: inFolder('certificates'), ...values, file, entryLines };
   const diagnostics = problems.list();
   throw new KeyferryError('playbook-invalid', summarise(`The migration ${file}`, diagnostics), { diagnostics });
 }
@@ -131,13 +173,11 @@ export function readMigration(file: string): Migration {
 function withoutEmptySections(root: SourceNode | undefined): SourceNode | undefined {
   if (root?.kind !== 'map') return root;
   const isEmpty = ({ key, value }: MapEntry): boolean =>
-    (key === 'inputs' || key === 'trust') && value.kind === 'scalar' && value.value === null;
+    ['inputs', 'decisions', 'trust'].includes(key) && value.kind === 'scalar' && value.value === null;
   return { ...root, entries: root.entries.filter((entry) => !isEmpty(entry)) };
 }
 
-/** Returns the field `trust` for these keys. keyferry refuses its placeholders. */
-export const trustField = (names: readonly string[] = ['LABEL']): string =>
-  `trust: [{ keys: [${names.map((name) => JSON.stringify(name)).join(', ')}], statement: "REASON, says NAME" }]`;
+const TRUST_EXAMPLE = 'decisions: [{ keys: [LABEL], trust-statement: "REASON, says NAME" }]';
 
 const NO_TRUST_INPUT = 'trust is no input of a migration, because a statement about trust must name its keys';
 
@@ -145,20 +185,40 @@ const NO_TRUST_INPUT = 'trust is no input of a migration, because a statement ab
 export function refuseTrustInput(inputs: Readonly<Record<string, string>>, file: string): void {
   if (inputs.trust === undefined) return;
   throw new KeyferryError('input-invalid', `${NO_TRUST_INPUT}; nothing was done.`, {
-    hint: `Write this into ${file}: ${trustField()}`,
+    hint: `Write this into ${file}: ${TRUST_EXAMPLE}`,
   });
 }
 
 function checkTrust(root: SourceNode | undefined, problems: Problems): void {
   const input = entryOf(fieldOf(root, 'inputs'), 'trust');
-  if (input !== undefined) problems.add(input.keyPlace, NO_TRUST_INPUT, `write this outside inputs: ${trustField()}`);
-  const list = fieldOf(root, 'trust');
-  for (const entry of list?.kind === 'list' ? list.items : []) {
+  if (input !== undefined) problems.add(input.keyPlace, NO_TRUST_INPUT, `write this outside inputs: ${TRUST_EXAMPLE}`);
+  for (const entry of entriesOf(root, 'trust')) {
     const text = textOf(fieldOf(entry, 'statement'));
     const why = text === undefined ? null : whyNoStatement(text, 'trust');
     if (why === null) continue;
     problems.add(entry.place, `this is no statement, because ${why}`, 'write what is true, and who says so');
   }
+}
+
+function entriesOf(root: SourceNode | undefined, name: string): readonly SourceNode[] {
+  const list = fieldOf(root, name);
+  return list?.kind === 'list' ? list.items : [];
+}
+
+/** An entry may lack its answers, because a pasted block has them commented out. */
+function checkDecision(entry: SourceNode, hasList: boolean, problems: Problems): void {
+  if (entry.kind !== 'map') return;
+  const [keys, group] = [fieldOf(entry, 'keys'), fieldOf(entry, 'wave') ?? fieldOf(entry, 'owner')];
+  if (group === undefined && (keys === undefined || (keys.kind === 'list' && keys.items.length === 0)))
+    problems.add(entry.place, 'the entry selects no key', 'give it keys, a wave or an owner');
+  else if (keys !== undefined && group !== undefined)
+    problems.add(group.place, 'the entry selects by keys already', 'write an entry of its own for a wave or an owner');
+  else if (group !== undefined && !hasList)
+    problems.add(group.place, 'waves and owners need a list of keys', 'name that list under keys, or select by keys');
+  else if (textOf(group)?.trim() === '') problems.add(entry.place, 'the name of the wave or owner is empty');
+  const fields = Object.fromEntries(DECISION_FIELDS.map((field) => [field, textOf(fieldOf(entry, field))]));
+  for (const { field, problem, hint } of mistakesIn(fields))
+    problems.add((fieldOf(entry, field) ?? entry).place, problem, hint);
 }
 
 /** Returns the inputs as they would be written on a command line. */

@@ -42,18 +42,19 @@ test('the examples in migration.yaml are valid without their comment signs', asy
   await keyferry('init', '--from', 'pkcs11', '--to', 'pkcs11');
   const [required = '', examples = ''] = textOf('migration.yaml').split(/^#.* are optional:\n/m);
   expect(Object.keys(parse(required + examples))).toEqual(['keyferry', 'migration', 'from', 'to']);
-  const { inputs, trust } = parse(required + examples.replaceAll(/^# /gm, ''));
-  expect([inputs.subject, trust]).toEqual([
+  const { inputs, decisions } = parse(required + examples.replaceAll(/^# /gm, ''));
+  expect([inputs.subject, decisions]).toEqual([
     'CN={label}, O=Example',
-    [{ keys: ['web-0001'], statement: 'REASON, says NAME' }],
+    [{ keys: ['tmp-0001'], disposition: 'destroy', 'decided-by': 'NAME', 'decision-reason': 'REASON' }],
   ]);
 
-  const filledIn = JSON.stringify({ ...parse(required), inputs, trust })
-    .replace('REASON', 'all verifiers have the new key')
+  const filledIn = JSON.stringify({ ...parse(required), inputs, decisions })
+    .replace('REASON', 'nobody has ever used it')
     .replaceAll('NAME', 'Anna Berg');
   writeFileSync(join(cwd, 'migration.yaml'), filledIn);
   const pair = ['--type', 'ec-p256', '--count', '1', '--prefix', 'web-', '--nonextractable-share', '1'];
   await keyferry('simulator', 'fill', 'source', ...pair);
+  await keyferry('simulator', 'fill', 'source', '--count', '1', '--prefix', 'tmp-');
   const { json } = await keyferry('migrate', '--dry-run', '--json');
   expect(json.stages).toMatchObject([{ stage: 'replace-pairs', summary: { move: 1, block: 0 } }]);
 });

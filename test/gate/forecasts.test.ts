@@ -1,4 +1,5 @@
 /** The forecasts and remedies of the needs, as tables. None of them needs a device. */
+
 import { expect, test } from 'vitest';
 import type { Attempt } from '../../src/gate/assessment/dossier.ts';
 import { openNeedsOf } from '../../src/gate/assessment/foresee.ts';
@@ -8,11 +9,12 @@ import { NEEDS } from '../../src/gate/needs.ts';
 import type { Choices } from '../../src/records/ledger/current-migration.ts';
 import type { KeyEntry, Objection } from '../../src/records/ledger/entry.ts';
 import type { Finding } from '../../src/records/ledger/findings.ts';
+import { decided } from '../support/decisions.ts';
 import { LATER, recordedKey, type Situation } from './recorded-key.ts';
 
 type Row = readonly [Situation['type'], Situation['state'], more: Partial<Situation>];
 
-const NAMED: Partial<Choices> = { trustIn: () => [{ text: 'all verifiers have it', name: 'orders', forms: [] }] };
+const NAMED: Partial<Choices> = { decisions: decided({ 'trust-statement': 'all verifiers have it' }) };
 const STATED = { statement: 'nothing else' };
 const BARE = { isCertified: false };
 const ISSUED = { isCertified: true };

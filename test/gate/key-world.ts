@@ -27,6 +27,7 @@ import type { Choices } from '../../src/records/ledger/current-migration.ts';
 import { viewOf } from '../../src/records/ledger/entry.ts';
 import { Ledger } from '../../src/records/ledger/ledger.ts';
 import { EARLIER_RELEASE } from '../../src/records/order/moment.ts';
+import { decided } from '../support/decisions.ts';
 
 const SALT = '00112233445566778899aabbccddeeff';
 const NOW = Date.parse('2027-01-01');
@@ -188,15 +189,12 @@ const NO_CHOICES: Partial<Choices> = {
   inputs: {},
   certificates: 'certificates',
   newNameOf: () => undefined,
-  listedHashOf: () => undefined,
+  decisions: decided(),
   owners: [],
   ownerOf: () => undefined,
-  listedUsageOf: () => undefined,
   preparedCellOf: () => undefined,
   namedSuccessorOf: () => undefined,
-  statementFor: () => undefined,
   whyUnlisted: () => null,
-  trustIn: () => [],
 };
 
 /** A receipt of release 0.5 counts only for steps 1 and 2, so it gets their question, and not that of `check`. */

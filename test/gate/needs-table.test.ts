@@ -2,6 +2,7 @@
  * Asks every need about every kind of copy, in situations that give each of its answers. needs.long.test.ts has one
  * whole migration for each need.
  */
+
 import { expect, test, vi } from 'vitest';
 import { cloudhsm } from '../../src/adapters/cloudhsm/adapter.ts';
 import { kms } from '../../src/adapters/kms/adapter.ts';
@@ -13,6 +14,7 @@ import type { Answer } from '../../src/gate/answers.ts';
 import { NEED_NAMES, type NeedName } from '../../src/gate/needs.ts';
 import { labelHex } from '../../src/primitives/keys/key-record.ts';
 import type { Finding } from '../../src/records/ledger/findings.ts';
+import { decided } from '../support/decisions.ts';
 import { answerOf, type Device, type Key, type KeyKind, KINDS, type Kind, type World, worldWith } from './key-world.ts';
 
 /** `-`: not concerned. `run`: left to the run. `note`: met, with a note. `says`: met by a statement or a consent. */
@@ -96,7 +98,7 @@ const UNLABELLED: Change = (world) => {
 };
 const KEY_ID = '1234abcd-12ab-34cd-56ef-1234567890ab';
 const prepared = (cell: string): Change => migration({ preparedCellOf: () => cell });
-const SIGNING = migration({ listedUsageOf: () => 'SIGN_VERIFY' });
+const SIGNING = migration({ decisions: decided({ 'kms-usage': 'SIGN_VERIFY' }) });
 
 // biome-ignore format: each situation is one line of a table
 const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {

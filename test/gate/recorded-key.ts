@@ -1,4 +1,5 @@
 /** Builds the records and the migration of one key, without a device or a file. */
+
 import { AssessedKey } from '../../src/gate/assessment/assessed-key.ts';
 import type { Route } from '../../src/gate/assessment/dossier.ts';
 import type { KeyRecord, Usage } from '../../src/primitives/keys/key-record.ts';
@@ -9,6 +10,7 @@ import { Ledger } from '../../src/records/ledger/ledger.ts';
 import { NO_PROJECT } from '../../src/records/ledger/project.ts';
 import { addRun } from '../../src/records/ledger/run-facts.ts';
 import { EARLIER_RELEASE } from '../../src/records/order/moment.ts';
+import { decided } from '../support/decisions.ts';
 import { arrived, recordedRun, SOURCE, stored, TARGET } from '../support/journal/ledger-runs.ts';
 import { aRecord } from '../support/journal/report-journal.ts';
 
@@ -41,8 +43,8 @@ const nothing = (): undefined => undefined;
 
 const NO_CHOICES = {
   ...{ to: 'target', inputs: {}, waves: [], isWithoutSwitchOff: false },
-  ...{ waveOf: () => '', whyLeft: () => null, whyUnlisted: () => null, trustIn: () => [] },
-  ...{ statementFor: nothing, namedSuccessorOf: nothing, listedHashOf: nothing, ownerOf: nothing },
+  ...{ waveOf: () => '', whyLeft: () => null, whyUnlisted: () => null, decisions: decided() },
+  ...{ namedSuccessorOf: nothing, ownerOf: nothing },
 };
 
 export async function recordedKey(situation: Situation): Promise<{ key: AssessedKey; migration: Route }> {

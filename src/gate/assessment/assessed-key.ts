@@ -2,12 +2,13 @@
  * Answers all that a screen may ask about a key of the ledger. Its place follows from the forecasts of the needs, and
  * each key has exactly one, so all screens have one total.
  */
-import type { Decision, KeyEntry, Objection } from '../../records/ledger/entry.ts';
+
+import type { Justification, KeyEntry, Objection } from '../../records/ledger/entry.ts';
 import type { Arrival, Dated, Outcome, Witness } from '../../records/ledger/facts.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { byRank, isAtLeast, outranks } from '../../records/order/moment.ts';
-import { arrivalOf, type Dossier, needsSuccessor } from './dossier.ts';
+import { arrivalOf, type Dossier, discardOf, needsSuccessor } from './dossier.ts';
 import { findingsOf } from './foresee.ts';
 import { type Retirement, retirementOf } from './retirement.ts';
 
@@ -22,7 +23,7 @@ export const OPEN_PLACES = {
 export type Place =
   | (typeof OPEN_PLACES)[keyof typeof OPEN_PLACES]
   | ('moved' | 'replaced' | 'retired' | 'destroyed' | 'needsAttention')
-  | ('packed' | 'backedUp' | 'leftBehind' | 'cannotLeave' | 'leftOut' | 'toDo');
+  | ('packed' | 'backedUp' | 'leftBehind' | 'toDestroy' | 'cannotLeave' | 'leftOut' | 'toDo');
 
 export class AssessedKey implements Dossier {
   readonly ledger: Ledger;
@@ -47,7 +48,7 @@ export class AssessedKey implements Dossier {
   }
 
   get isReplaced(): boolean {
-    return this.arrival === null ? needsSuccessor(this.view, this.objection) : this.arrival === 'replaced';
+    return this.arrival === null ? needsSuccessor(this, this.objection) : this.arrival === 'replaced';
   }
 
   get isCertified(): boolean | undefined {
@@ -68,8 +69,13 @@ export class AssessedKey implements Dossier {
     return this.ledgerEntry.objection;
   }
 
-  get decision(): Decision | undefined {
+  get decision(): Justification | undefined {
     return this.ledgerEntry.decision;
+  }
+
+  /** The decision to destroy the key, whether or not it has a copy. */
+  get discard(): Justification | undefined {
+    return discardOf(this.ledger, this.ledgerEntry);
   }
 
   get isDestroyed(): boolean {
@@ -164,14 +170,15 @@ function placeOf(key: AssessedKey): Place {
   const isLost = arrival === null && key.ledgerEntry.arrivals.some(({ state }) => state === 'lost');
   if (key.isDestroyed) return isLost && outcome?.state === 'failed' ? 'needsAttention' : 'destroyed';
   if (key.decision !== undefined && arrival !== 'moved') return 'leftBehind';
-  if (outcome?.state === 'failed' || (isLost && outcome?.state !== 'open')) return 'needsAttention';
+  const isDiscarded = key.discard !== undefined;
+  if (outcome?.state === 'failed' || (isLost && !isDiscarded && outcome?.state !== 'open')) return 'needsAttention';
   if (finding === 'uncertified' || finding === 'open-data') return OPEN_PLACES[finding];
   const isFaulty = objection !== undefined && !HARMLESS_TASKS.includes(FINDINGS[objection.finding].task);
   if (arrival !== null && isFaulty) return 'needsAttention';
   // Open needs come first, so that a key with such a need is never shown as "retired".
   if (finding !== undefined) return OPEN_PLACES[finding];
   if (retirement.stepsInForce > 0 || retirement.isStatedUnused) return 'retired';
-  return arrival ?? placeBeforeArrival(key);
+  return arrival ?? (isDiscarded ? 'toDestroy' : placeBeforeArrival(key));
 }
 
 function placeBeforeArrival({ ledger, ledgerEntry, outcome, view }: AssessedKey): Place {

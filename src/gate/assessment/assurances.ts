@@ -39,8 +39,14 @@ export function assurancesOf(keys: readonly AssessedKey[]): Assurances {
 
 /** Returns the statement on which the gate has let a replaced signing key pass. */
 export function acceptedTrust({ ledger, ledgerEntry: entry, findings }: AssessedKey): string | undefined {
-  if (entry.locator.class !== 'private' || entry.successor === undefined || findings.includes('open-trust'))
+  if (
+    entry.locator.class !== 'private' ||
+    (entry.successor ?? entry.trust) === undefined ||
+    findings.includes('open-trust')
+  )
     return undefined;
   // A destruction that an earlier release has planned records no statement, although its gate has read one.
-  return entry.trust?.statement ?? (entry.destroyed && ledger.trustIn(namedKey(entry))[0]?.text);
+  return (
+    entry.trust?.statement ?? (entry.destroyed && ledger.decisionsOf('trust-statement', namedKey(entry))[0]?.value)
+  );
 }

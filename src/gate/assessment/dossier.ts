@@ -1,12 +1,14 @@
 /** Collects the recorded facts about an old key, from which each need makes its forecast without a device. */
+
 import type { DeviceKind } from '../../device/migration-abilities.ts';
 import { USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
 import type { Choices } from '../../records/ledger/current-migration.ts';
-import type { KeyEntry, KeyView, Objection } from '../../records/ledger/entry.ts';
+import type { Justification, KeyEntry, KeyView, Objection } from '../../records/ledger/entry.ts';
 import type { FINDINGS, Finding } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import type { NamedObject } from '../../records/plans/key-list.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 
 export interface Dossier {
   readonly ledger: Ledger;
@@ -39,17 +41,29 @@ export function dossierOf(
 ): Dossier {
   const entry = ledger.find(view);
   const arrival = arrivalOf(entry);
-  const getsSuccessor = isReplaced ?? needsSuccessor(view, objection ?? entry?.objection);
+  const getsSuccessor = (): boolean => isReplaced ?? needsSuccessor({ ledger, view }, objection ?? entry?.objection);
   return {
     ledger,
     view,
     ledgerEntry: entry,
     arrival,
-    isReplaced: arrival === null ? getsSuccessor : arrival === 'replaced',
+    isReplaced: arrival === null ? getsSuccessor() : arrival === 'replaced',
     isCertified: entry?.isCertified,
     isTrustAnchor: entry?.isTrustAnchor === true,
     ...seen,
   };
+}
+
+/** True if the migration says to destroy the key. Only a check finds out whether that decision covers it. */
+export const isToDestroy = ({ ledger, view }: Pick<Dossier, 'ledger' | 'view'>): boolean =>
+  ledger.decidedFor('disposition', namedKey(view)) === 'destroy';
+
+/** Returns the decision to destroy the key, if the last check has accepted it and it is still written down. */
+export function discardOf(ledger: Ledger, entry: KeyEntry | undefined): Justification | undefined {
+  const recorded = entry?.discard;
+  if (entry === undefined || recorded === undefined || !isToDestroy({ ledger, view: entry })) return undefined;
+  const written = ledger.decisionsOf('disposition', namedKey(entry));
+  return written.some(({ by, reason }) => by === recorded.by && reason === recorded.reason) ? recorded : undefined;
 }
 
 export function arrivalOf(entry: KeyEntry | undefined): Dossier['arrival'] {
@@ -58,10 +72,8 @@ export function arrivalOf(entry: KeyEntry | undefined): Dossier['arrival'] {
   return kind === 'successor' ? 'replaced' : 'moved';
 }
 
-export const needsSuccessor = (
-  { exportable }: Pick<KeyView, 'exportable'>,
-  objection: Objection | undefined,
-): boolean => !exportable || objection?.cause?.code === 'needs-successor';
+export const needsSuccessor = (key: Pick<Dossier, 'ledger' | 'view'>, objection: Objection | undefined): boolean =>
+  (!key.view.exportable || objection?.cause?.code === 'needs-successor') && !isToDestroy(key);
 
 /** Like `OldKey.uses`: the uses that the key has now, and those that it has ever had. */
 export function everUsesOf({ view, ledgerEntry }: Dossier): readonly Usage[] {

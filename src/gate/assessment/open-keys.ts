@@ -23,7 +23,7 @@ export function isSettled(key: AssessedKey, migration: Route): boolean {
   return isCleared(key) && !ledger.filesOf(entry).some(isOpen);
 }
 
-const FINISHED: readonly Place[] = ['moved', 'replaced', 'retired'];
+const FINISHED: readonly Place[] = ['moved', 'replaced', 'toDestroy', 'retired'];
 
 /** True if a check has found no open need, and the records show none since. */
 export function isCleared(key: AssessedKey): boolean {
@@ -31,7 +31,8 @@ export function isCleared(key: AssessedKey): boolean {
   const isObjected = key.objection !== undefined && key.objection.finding !== 'in-use';
   // No later check can clear a key that somebody has deleted, so its failure or its task would last for ever.
   const isFinished = FINISHED.includes(key.place) || key.isUnseen;
-  return key.arrival !== null && isFinished && !isObjected && !key.findings.includes('unadopted') && key.isChecked;
+  const hasWay = key.arrival !== null || key.discard !== undefined;
+  return hasWay && isFinished && !isObjected && !key.findings.includes('unadopted') && key.isChecked;
 }
 
 /** Returns the objection that holds up only the destruction of a settled key. */

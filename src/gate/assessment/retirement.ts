@@ -80,9 +80,10 @@ export function nextStepOf(key: Key, migration?: Migration): RetirementStep | nu
 }
 
 /** True if step 2 takes the key only with a statement `unused` that the migration does not have yet. */
-export const lacksUnusedStatement = (key: Key, migration: Migration): boolean =>
+export const lacksUnusedStatement = (key: Key & Pick<Dossier, 'ledger'>, migration: Migration): boolean =>
   isRetiredByStatement(key, migration) &&
-  (migration.choices.unused === undefined || key.ledgerEntry?.objection?.needsNewStatement === true);
+  (key.ledger.statements.of('unused', key.view, migration.choices) === undefined ||
+    key.ledgerEntry?.objection?.needsNewStatement === true);
 
 const isWaiting = (entry: KeyEntry | undefined): boolean => outOfService(entry)?.isMisdated === false;
 

@@ -40,12 +40,12 @@ export async function hmacHash(key: KeyAtRisk): Promise<Answer> {
 /** The run that has created the new key speaks only where the operator says nothing now. */
 function choiceFor({ context, question, old }: KeyAtRisk, { holder }: CopyDescription): HashChoice {
   const migrations = context.ledger.consentsOf(old.record.locator.serial);
-  const [listed] = migrations.flatMap((choices) => choices.listedHashOf(namedKey(old.record)) ?? []);
+  const listed = context.ledger.decidedFor('hmac-hash', namedKey(old.record));
   const [written] = migrations.flatMap((choices) => choices.hmacHash ?? []);
   const { serial } = holder.description;
   const arrival = question.fresh ?? old.entry?.arrivals.find(({ locator }) => locator.serial === serial);
   return {
-    listed: migrations.some(({ keys }) => keys !== undefined) ? listed : old.entry?.listedHash,
+    listed: listed ?? (migrations.some(({ keys }) => keys !== undefined) ? undefined : old.entry?.listedHash),
     input: question.hmacHash ?? written ?? arrival?.by.hmacHash,
   };
 }
@@ -55,6 +55,7 @@ export const foreseeHash = ({ lacksHash = false }: Dossier): Forecast => ({ asks
 export const HASH_REMEDIES: Remedies = {
   'guessed-hash'(_objection, prospect) {
     const { choices, name } = prospect;
-    return unlessAnswered('guessed-hash', (choices.listedHashOf(name) ?? choices.hmacHash) !== undefined, prospect);
+    const hash = choices.decisions.valueFor('hmac-hash', name) ?? choices.hmacHash;
+    return unlessAnswered('guessed-hash', hash !== undefined, prospect);
   },
 };

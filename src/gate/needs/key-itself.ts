@@ -9,6 +9,7 @@ import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { Dossier, Forecast, Remedies, Remedy } from '../assessment/dossier.ts';
+import { isToDestroy } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { renamingOf } from '../name-owner.ts';
 import { whyUnadopted } from '../unadopted-successor.ts';
@@ -23,6 +24,10 @@ async function substituteOf(key: KeyAtRisk): Promise<Answer> {
   if (isUnseen(key)) return met(stays.leftToRun());
   const unadopted = await whyUnadopted(key);
   if (unadopted !== null) return open('unadopted', unadopted);
+  const disposition = context.ledger.decidedFor('disposition', namedKey(old.record));
+  const contrary = key.noun === 'copy' ? 'replace' : 'move';
+  if (substitute.kind !== 'none' && disposition === contrary)
+    return open('other-disposition', contraryInWords(contrary, key.noun));
   if (substitute.kind !== 'none')
     return { ...met(stays.substitute(substitute)), ...(copy && (await renamingOf(context, old, copy))) };
   if (decision !== undefined) return met(stays.decision(decision));
@@ -33,6 +38,9 @@ async function substituteOf(key: KeyAtRisk): Promise<Answer> {
     ? met(stays.withoutSuccessor())
     : open(substitute.finding, `${substitute.reason}; ${ONLY_COPY}`);
 }
+
+const contraryInWords = (disposition: string, noun: string): string =>
+  `its disposition is ${disposition}, but it has a ${noun} already, which keyferry does not delete; remove the disposition, or if nothing uses the ${noun} yet, delete it and run keyferry migrate`;
 
 const ONLY_COPY =
   'this may be its only copy, so move it first; to destroy it anyway, pass -i without_successor=true ' +
@@ -97,7 +105,9 @@ export function foreseeKey({ ledger, view, ledgerEntry, arrival }: Dossier): For
   return successor === undefined || name === undefined || hasName(successor, name) ? {} : { finding: 'unadopted' };
 }
 
-export const moveAgain: Remedy = (_objection, { name, choices, attempt }, key) => {
+export const moveAgain: Remedy = ({ reason }, { name, choices, attempt }, key) => {
+  // Without a reason, no check has seen the key since the decision.
+  if (key !== undefined && isToDestroy(key)) return reason === '' ? 'compare' : 'decision';
   if (key?.isReplaced && choices.namedSuccessorOf(name) !== undefined) return 'rollover';
   return attempt !== undefined || choices.whyLeft(name) !== null ? 'decision' : 'move';
 };

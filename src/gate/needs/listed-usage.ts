@@ -9,8 +9,7 @@ import { withoutFact } from '../copy/unknown-facts.ts';
 
 export async function listedUsage(key: KeyAtRisk): Promise<Answer> {
   const { context, stays, old, copy, noun } = key;
-  const migrations = context.ledger.consentsOf(old.record.locator.serial);
-  const [listed] = migrations.flatMap((choices) => choices.listedUsageOf(namedKey(old.record)) ?? []);
+  const listed = context.ledger.decidedFor(USAGE_COLUMN, namedKey(old.record));
   if (listed === undefined || old.record.class === 'public') return notConcerned('no-listed-usage');
   if (isUnseen(key)) return met(stays.leftToRun());
   if (copy === undefined) return notConcerned('no-substitute');

@@ -13,6 +13,7 @@ import { hasRecordedName } from '../../device/built-in/file-record.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { formsOfKey } from '../../primitives/keys/key-name.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
+import { acceptedLosses } from '../../records/decisions/decisions.ts';
 import { consentWordsIn } from '../../records/plans/causes.ts';
 import { type Answer, met, notConcerned } from '../answers.ts';
 import { type Dossier, type Forecast, type Prospect, type Remedies, unlessAnswered } from '../assessment/dossier.ts';
@@ -67,7 +68,7 @@ function whyLinked(versions: OldVersions): string {
 export function foreseeOldVersions({ ledger, view: { locator } }: Dossier, prospect?: Prospect): Forecast {
   if (prospect === undefined || !prospect.files.hasAny) return {};
   const { old, ready } = prospect.files;
-  const hasConsent = prospect.choices.allowedLosses?.some((word) => word.startsWith('unconfirmed:'));
+  const hasConsent = acceptedLosses(prospect.choices, prospect.name).some((word) => word.startsWith('unconfirmed:'));
   if (hasConsent && old.length + ready.length === 0) return {};
   const lacksDigests = ledger
     .manifestsOf(locator.serial)
@@ -79,7 +80,9 @@ export const OLD_VERSION_REMEDIES: Remedies = {
   'old-version'({ cause }, prospect) {
     // Applications can test the results only after the cut-over.
     if (prospect.attempt?.lacksOption) return null;
-    const isAccepted = consentWordsIn(cause).every((word) => prospect.choices.allowedLosses?.includes(word));
+    const isAccepted = consentWordsIn(cause).every((word) =>
+      acceptedLosses(prospect.choices, prospect.name).includes(word),
+    );
     return unlessAnswered('old-versions', isAccepted, prospect);
   },
 };

@@ -11,13 +11,14 @@
 
 import type { BoundDevice } from '../../device/adapter.ts';
 import { onCode } from '../../device/proof/material.ts';
+import { formsOfName } from '../../primitives/keys/key-name.ts';
 import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../../primitives/keys/public-key.ts';
-import type { TrustStatement } from '../../records/ledger/current-migration.ts';
-import type { Said, TrustedKeys } from '../../records/ledger/trust-record.ts';
+import type { TrustedKeys } from '../../records/ledger/trust-record.ts';
+import type { Decision } from '../../records/plans/decision.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
-import { type Dossier, everUsesOf, type Forecast } from '../assessment/dossier.ts';
+import { type Dossier, everUsesOf, type Forecast, isToDestroy } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { valueIn } from '../copy/description.ts';
 import type { DeviceIndex } from '../device-index.ts';
@@ -39,17 +40,19 @@ export async function trust(key: KeyAtRisk): Promise<Answer> {
   const { record } = question;
   if (record.class !== 'private') return notConcerned('cannot-sign');
   if (hasCopy(substitute)) return notConcerned('has-copy');
-  if (!wasReplaced(key)) return notConcerned('no-substitute');
+  if (!wasReplaced(key) && key.discard === undefined) return notConcerned('no-substitute');
   if (!(await hasEverSigned(key))) return notConcerned('cannot-sign');
 
   const kind = signerKind(await own.rolesOf(record.locator, context.mayUseKeys));
+  const dependents =
+    wasReplaced(key) || kind !== 'end-entity' ? DEPENDENTS[kind] : 'its certificate may still be in use';
   const certificate = needsTrustStatement(kind) ? undefined : await issuedCertificate(key);
   if (certificate !== undefined) return met(certificate);
-  const statements = context.ledger.trustIn(namedKey(record));
-  const fitting: Said[] = question.trust === undefined ? [] : [{ text: question.trust }];
+  const statements = context.ledger.decisionsOf('trust-statement', namedKey(record));
+  const fitting: Decision[] = question.trust === undefined ? [] : [{ kind: 'trust-statement', value: question.trust }];
   for (const statement of statements) if ((await countKeys(key, statement)) <= 1) fitting.push(statement);
   const current = await currentStatement(key, fitting);
-  if (current !== undefined) return met(stays.statement(current.text));
+  if (current !== undefined) return met(stays.statement(current.value));
 
   if (isUnseen(key)) return met(stays.leftToRun());
   if (fitting.length > 0)
@@ -60,7 +63,7 @@ export async function trust(key: KeyAtRisk): Promise<Answer> {
     );
   const [ambiguous] = statements;
   if (ambiguous !== undefined) return open('open-trust', whyAmbiguous(ambiguous, record), { code: 'void-trust' });
-  return open('open-trust', `${DEPENDENTS[kind]}; when nobody needs its signatures, say so ${placeOfStatement(key)}`);
+  return open('open-trust', `${dependents}; when nobody needs its signatures, say so ${placeOfStatement(key)}`);
 }
 
 /** A successor counts here even if it is lost, or if its device is not open. */
@@ -87,16 +90,17 @@ async function issuedCertificate(key: KeyAtRisk): Promise<Proof | undefined> {
 }
 
 /** Asks about all statements, so that none of them is left over for a later successor. */
-async function currentStatement(key: KeyAtRisk, statements: readonly Said[]): Promise<Said | undefined> {
+async function currentStatement(key: KeyAtRisk, statements: readonly Decision[]): Promise<Decision | undefined> {
   const { context, question } = key;
   // Such a plan cannot see the successor, and its run asks again.
   if (statements.length === 0 || !context.mayUseKeys || question.expected !== undefined) return statements[0];
   const keys = await keysOf(key);
-  let current: Said | undefined;
-  const isOwn = ({ name, text }: Said): boolean =>
-    name === undefined || context.ledger.isAbout({ name, text }, key.old.record);
+  let current: Decision | undefined;
+  const isOwn = (statement: Decision): boolean =>
+    statement.place === undefined || context.ledger.statements.isAbout(statement, key.old.record);
   for (const statement of statements.filter(isOwn))
-    if (await context.ledger.project.bindTrust(statement, keys)) current ??= statement;
+    if (await context.ledger.project.bindTrust({ text: statement.value, name: statement.name }, keys))
+      current ??= statement;
   return current;
 }
 
@@ -117,26 +121,27 @@ function publicKeyOf({ device }: BoundDevice, key: KeyRef): Promise<string | nul
 }
 
 /** Thousands of keys can share a label, so the keys that a statement fits are counted once on each device. */
-const COUNTS = new WeakMap<DeviceIndex, Map<TrustStatement, number>>();
+const COUNTS = new WeakMap<DeviceIndex, Map<Decision, number>>();
 
-async function countKeys({ context, own }: KeyAtRisk, statement: TrustStatement): Promise<number> {
-  const counts = COUNTS.get(own) ?? new Map<TrustStatement, number>();
+async function countKeys({ context, own }: KeyAtRisk, statement: Decision): Promise<number> {
+  if (statement.name === undefined) return 1;
+  const counts = COUNTS.get(own) ?? new Map<Decision, number>();
   COUNTS.set(own, counts);
   const known = counts.get(statement);
   if (known !== undefined) return known;
-  const named = await own.named(statement.forms);
-  const { length } = named.filter((key) => context.ledger.trustIn(key).includes(statement));
+  const named = await own.named(formsOfName(statement.name));
+  const { length } = named.filter((key) => context.ledger.decisionsOf('trust-statement', key).includes(statement));
   counts.set(statement, length);
   return length;
 }
 
 function placeOfStatement({ context, old }: KeyAtRisk): string {
   const [migration] = context.ledger.migrationsOf(old.record.locator.serial);
-  if (migration !== undefined) return `under "trust" in ${migration.file}`;
+  if (migration !== undefined) return `with trust-statement under "decisions" in ${migration.file}`;
   return 'with -i trust=… in a new command; a playbook of your own must declare that input';
 }
 
-function whyAmbiguous({ name }: TrustStatement, { id }: KeyRecord): string {
+function whyAmbiguous({ name = '' }: Decision, { id }: KeyRecord): string {
   const fact = `the name "${name}" in the statement about trust fits several keys, so it covers none of them`;
   if (id !== '' && id !== name.toLowerCase()) return `${fact}; name this key by its id, "${id}"`;
   return `${fact}; use a label or id that only this key has, or the column trust-statement in a list of keys`;
@@ -145,8 +150,10 @@ function whyAmbiguous({ name }: TrustStatement, { id }: KeyRecord): string {
 /** A key of which nobody has read the certificates is asked about, but is not known to be open. */
 export function foreseeTrust(key: Dossier): Forecast {
   const { ledger, view, ledgerEntry: entry } = key;
-  if (!key.isReplaced || view.locator.class !== 'private' || entry?.destroyed !== undefined) return {};
-  const isNamed = ledger.trustIn(namedKey(view)).length > 0;
+  if (view.locator.class !== 'private' || entry?.destroyed !== undefined) return {};
+  if (!key.isReplaced && !(key.arrival === null && isToDestroy(key))) return {};
+  const isNamed = hasStatement(key);
+  if (!key.isReplaced) return { asks: { trust: !isNamed && isSigner(view.locator.class, everUsesOf(key)) } };
   const lacksStatement = !isNamed && isSigner(view.locator.class, everUsesOf(key)) && isTrustedDirectly(key);
   const answer = entry?.trust;
   // People can take a statement out of their migration again.
@@ -156,5 +163,7 @@ export function foreseeTrust(key: Dossier): Forecast {
 }
 
 /** True if people have written a statement that no check has refused. */
-export const hasNewStatement = ({ ledger, view, ledgerEntry }: Dossier): boolean =>
-  !ledgerEntry?.hasAmbiguousName && ledger.trustIn(namedKey(view)).length > 0;
+export const hasNewStatement = (key: Dossier): boolean => !key.ledgerEntry?.hasAmbiguousName && hasStatement(key);
+
+const hasStatement = ({ ledger, view }: Dossier): boolean =>
+  ledger.decisionsOf('trust-statement', namedKey(view)).length > 0;

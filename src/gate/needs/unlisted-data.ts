@@ -8,6 +8,7 @@ import { changesFormat, conventionsOf, RSA_PADDINGS } from '../../device/convent
 import { canSwitchOffKeys, readsOnlyOwnFormat } from '../../device/migration-abilities.ts';
 import { canReadData, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
 import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
+import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { isDataDone, type OldData } from '../../records/ledger/listed-files.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
@@ -15,7 +16,15 @@ import { outranks } from '../../records/order/moment.ts';
 import { DATA_REASONS, lacksCutOver } from '../../records/plans/causes.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open, openData } from '../answers.ts';
-import { type Dossier, everUsesOf, type Forecast, type Prospect, type Remedies } from '../assessment/dossier.ts';
+import {
+  type Dossier,
+  everUsesOf,
+  type Forecast,
+  isToDestroy,
+  type Prospect,
+  type Remedies,
+  unlessAnswered,
+} from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { describedCopies } from '../copy/describe.ts';
 import { type CopyDescription, type Unknown, valueIn } from '../copy/description.ts';
@@ -31,6 +40,7 @@ import { unreadableRun } from './readable-records.ts';
 export async function unlistedData(key: KeyAtRisk): Promise<Answer> {
   const { stays, substitute, copy, noun, decision } = key;
   if (isUnseen(key)) return met(stays.leftToRun());
+  if (key.discard !== undefined && !FINDINGS[substitute.finding].mayGo) return ofDiscardedKey(key);
   if (substitute.kind === 'none' || copy === undefined)
     return decision === undefined ? notConcerned('no-substitute') : ofUncomparedKey(key);
   return noun === 'successor' ? ofReplacedKey(key) : await ofMovedKey(key, substitute, copy);
@@ -43,10 +53,19 @@ function statementFor({ context, question, old }: KeyAtRisk): string | null {
 /** Call this only if no statement covers the key. True if one exists for its name, and is thus older than the key. */
 function hasOlderStatement({ context: { ledger }, question, old }: KeyAtRisk): boolean {
   const consents = ledger.consentsOf(old.record.locator.serial);
-  if (consents.some((choices) => choices.statementFor(namedKey(old.record)) !== undefined)) return true;
+  if (consents.some((choices) => choices.decisions.of('elsewhere', namedKey(old.record)).length > 0)) return true;
   return [question, ...consents].some(
-    ({ statement }) => statement !== undefined && !ledger.covers(statement, old.record),
+    ({ statement }) => statement !== undefined && !ledger.statements.covers(statement, old.record),
   );
+}
+
+function ofDiscardedKey(key: KeyAtRisk): Answer {
+  if (!canReadData(key.old.record.class, key.old.uses)) return notConcerned('cannot-decrypt');
+  const statement = statementFor(key);
+  if (statement !== null) return met(key.stays.statement(statement));
+  const code = hasOlderStatement(key) ? 'older-statement' : 'no-statement';
+  const reason = 'no other key will read its data; if no data needs it, say so in the statement "elsewhere"';
+  return open('open-data', code === 'no-statement' ? reason : DATA_REASONS[code], { code });
 }
 
 /** A row under `leave` accepts a copy that nothing has compared, but does not show that the copy decrypts. */
@@ -131,7 +150,7 @@ function byStatement(key: KeyAtRisk, lack: string): Answer {
   return open(
     'other-format',
     `${lack}; if no such data needs it, ` +
-      'say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=…',
+      'say so in the statement "elsewhere": in the migration, in its row of the list of keys, or with -i elsewhere=…',
   );
 }
 
@@ -267,6 +286,8 @@ export function openDataOf(key: Dossier): OldData | null {
 }
 
 export function foreseeData(key: Dossier, prospect?: Prospect): Forecast {
+  if (prospect !== undefined && key.arrival === null && isToDestroy(key))
+    return { asks: { data: lacksStatement(key) } };
   if (!key.isReplaced) return foreseeFormat(key, prospect);
   const finding = openDataOf(key) === null ? undefined : 'open-data';
   const { ledger, view } = key;
@@ -277,6 +298,9 @@ export function foreseeData(key: Dossier, prospect?: Prospect): Forecast {
   };
   return { finding, asks: { data: data.elsewhere === null, 'cut-over': data.lacksCutOver && !prospect.files.hasAny } };
 }
+
+const lacksStatement = (key: Dossier): boolean =>
+  canReadData(key.view.locator.class, everUsesOf(key)) && key.ledger.statementOf(key.view) === null;
 
 function foreseeFormat(key: Dossier, prospect: Prospect | undefined): Forecast {
   const { ledger, view, ledgerEntry: entry } = key;
@@ -290,6 +314,13 @@ function foreseeFormat(key: Dossier, prospect: Prospect | undefined): Forecast {
 }
 
 export const DATA_REMEDIES: Remedies = {
+  unreleased({ file, cause }, prospect, key) {
+    if (key === undefined || file !== undefined) return 'decision';
+    if (cause?.code === 'no-statement' || cause?.code === 'older-statement')
+      return unlessAnswered('data', !lacksStatement(key), prospect);
+    const isStated = cause === undefined && prospect.choices.decisions.of('trust-statement', prospect.name).length > 0;
+    return unlessAnswered('trust', isStated, prospect);
+  },
   'open-data'({ file, cause, reason }, prospect, key) {
     if (key === undefined) return 'decision';
     const data = openDataOf(key);

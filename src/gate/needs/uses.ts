@@ -7,6 +7,7 @@ import { conventionsOf } from '../../device/conventions.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
 import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
 import { ENCRYPTING, type KeyRecord, shownName, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
+import { acceptedLosses } from '../../records/decisions/decisions.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { switchingRuns, wayToSwitchOn } from '../../records/ledger/way-back.ts';
@@ -121,7 +122,8 @@ export function usesLostSince(planned: KeyRecord, now: KeyRecord): readonly Usag
 export const USE_REMEDIES: Remedies = {
   'lost-use'({ lost }, prospect) {
     if (lost === undefined) return 'decision';
-    const isAccepted = lost.every((use) => prospect.choices.allowedLosses?.includes(use));
+    const accepted = acceptedLosses(prospect.choices, prospect.name);
+    const isAccepted = lost.every((use) => accepted.includes(use));
     return unlessAnswered('uses', isAccepted, prospect);
   },
 };

@@ -22,7 +22,7 @@ import { editedCopies } from '../project/named-playbook.ts';
 import type { BlockedKey } from '../status/command-tasks.ts';
 import { asksForAnother } from './late-corrections.ts';
 import { playbookOf } from './playbook-changes.ts';
-import { chosenKeys, listingOf, type OpenMigration } from './progress.ts';
+import { decidedKeys, listingOf, type OpenMigration } from './progress.ts';
 import { givenInputs, planStage, type Stage } from './stage.ts';
 import { hasSuccessor, isReplaced, type Refusal, replacingStage, type SurveyedKey } from './survey/survey.ts';
 
@@ -75,14 +75,23 @@ export async function chooseRoutes(work: OpenMigration, keys: readonly SurveyedK
   return routes;
 }
 
-/** Makes no plan, and so takes a key for which the survey has found no way as one that the inputs will let through. */
-export const surveyedRoutes = (work: OpenMigration, keys: readonly SurveyedKey[], facts: Facts): Routes =>
-  new Map(keys.map((key) => [key, chooseRoute(work, key, NO_PLANS, facts)]));
-
-const NO_PLANS: Planned = new Map();
 const NOTHING: Route = { kind: 'nothing' };
 
+/** The disposition of a key can only take a route away here. The survey has seen to `replace` already. */
 function chooseRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, facts: Facts): Route {
+  const route = usualRoute(work, key, moves, facts);
+  const disposition =
+    route.kind === 'nothing' ? undefined : work.decisions.valueFor('disposition', namedKey(key.record));
+  if (disposition === 'replace' && route.kind === 'move' && key.refusal?.isChosen) {
+    const reason = `its disposition is replace, but ${work.to.name} generates no such key`;
+    return { kind: 'none', reason, ...(key.refusal.successor === 'of-other-type' && { replacedWith: 'type' }) };
+  }
+  if (disposition !== 'move' || route.kind === 'move') return route;
+  const why = key.refusal?.reason ?? key.record.reason ?? key.reason;
+  return { kind: 'none', reason: `its disposition is move, so it gets no successor, but it cannot move: ${why}` };
+}
+
+function usualRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, facts: Facts): Route {
   const { record, route, reason, refusal } = key;
   if (record.class === 'public') return NOTHING;
   if (needsAnotherSuccessor(work, key, facts.ledger)) return replacing(key) ?? NOTHING;
@@ -140,9 +149,9 @@ function missingConsent(
   const inputs = givenInputs(work);
   const hasNewType = (inputs.type ?? 'same') !== 'same' && (type === 'aes' || type === 'des3');
   const isNamed = namedSuccessorIn(listingOf(locator, listed)) !== undefined;
-  if (!refusal.needsConsent || hasNewType || isNamed) return undefined;
+  if (!(refusal.needsConsent || refusal.isChosen) || hasNewType || isNamed) return undefined;
   if (refusal.successor === 'of-other-type') return 'type';
-  return inputs.also_extractable === 'true' ? undefined : 'also_extractable';
+  return refusal.isChosen || inputs.also_extractable === 'true' ? undefined : 'also_extractable';
 }
 
 function withoutSuccessor({ from, to }: OpenMigration, { refusal }: SurveyedKey, whyItStays: string): string {
@@ -197,7 +206,7 @@ const lacksMove =
   ({ to }: OpenMigration, { listed, ledger }: Facts) =>
   (key: SurveyedKey): boolean => {
     const { record, route } = key;
-    if (!record.exportable || record.class === 'public') return false;
+    if (!record.exportable || record.class === 'public' || key.refusal?.isChosen) return false;
     if (route !== 'nothing') return !hasDirectMove(key) && !hasSuccessor(key);
     return to.adapter === 'kms' && awaitsKmsKey(record, listingOf(record.locator, listed), ledger);
   };
@@ -295,11 +304,11 @@ export async function stageFor(
     ...(name !== 'move' && hasExtractable && { also_extractable: 'true' }),
     ...(name === 'replace-pairs' && { folder: work.migration.requests }),
   };
-  const locators = keys.map(({ record }) => record.locator);
+  const records = keys.map(({ record }) => record);
   return {
     name,
     playbook: await playbookOf(work, name, shipped),
-    keyList: chosenKeys(locators, listed),
+    keyList: decidedKeys(work, records, listed),
     ...(Object.keys(input).length > 0 && { input }),
   };
 }

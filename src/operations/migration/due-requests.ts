@@ -23,11 +23,12 @@ import { groupBy } from '../../primitives/lists-by-key.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { withRetry } from '../../workflows/calls/retry.ts';
 import { systemClock } from '../../workflows/clock.ts';
 import { deviceOpener, withOpenDevice } from '../devices/open-devices.ts';
 import { playbookOf } from './playbook-changes.ts';
-import { chosenKeys, type OpenMigration } from './progress.ts';
+import { decidedKeys, type OpenMigration } from './progress.ts';
 import { givenInputs, type Stage } from './stage.ts';
 
 type Inputs = Readonly<Record<string, string>>;
@@ -64,7 +65,8 @@ export async function dueRequests(
     const entry = requestOf(ledger, record);
     const isRetired = ledger.whereabouts.find(record)?.isSwitchedOff || retiredAt(ledger, record) !== undefined;
     if (entry === undefined || isRetired) continue;
-    const cause = causeOf(entry, given, folder);
+    const subject = work.decisions.valueFor('subject', namedKey(record));
+    const cause = causeOf(entry, subject === undefined ? given : { ...given, subject, without_csr: 'false' }, folder);
     const objection = objectionTo(ledger, record);
     const isRefused = objection?.finding === 'uncertified' && objection.changed !== undefined;
     if (cause !== undefined) doubts.push({ record, entry, cause, isRefused });
@@ -93,8 +95,9 @@ export async function dueRequests(
     ([kept, group]): Stage => ({
       name: 'replace-pairs',
       playbook,
-      keyList: chosenKeys(
-        group.map(({ record }) => record.locator),
+      keyList: decidedKeys(
+        work,
+        group.map(({ record }) => record),
         listed,
       ),
       input: { ...JSON.parse(kept), folder: work.migration.requests, replace_alias: 'false', rewrite_csr: 'true' },
@@ -114,9 +117,15 @@ const named = (keys: readonly Pick<Doubt, 'record'>[]): string =>
 
 const writerOf = ({ requestFile, successor }: RecordedRequest) => requestFile?.by ?? successor?.by;
 
+/** The subject of the last CSR can have come from a decision about its key. */
+function usedInputs(entry: RecordedRequest): Inputs {
+  const subject = entry.requestFile?.subject;
+  return { ...writerOf(entry)?.inputs, ...(subject !== undefined && { subject, without_csr: 'false' }) };
+}
+
 /** Returns the inputs of the last CSR that still count although they are absent now, because they came with `-i`. */
 function carriedInputs(entry: RecordedRequest, given: Inputs): Inputs {
-  const { inputs = {}, typedInputs } = writerOf(entry) ?? {};
+  const [inputs, typedInputs] = [usedInputs(entry), writerOf(entry)?.typedInputs];
   const isCarried = (name: string): boolean =>
     Object.hasOwn(REQUEST_INPUTS, name) &&
     given[name] === undefined &&
@@ -138,7 +147,7 @@ const followsInputs = ({ request, isCertified }: RecordedRequest): boolean =>
 
 /** Asks no device, so that a migration whose CSRs are in order makes no further calls. */
 function causeOf(entry: RecordedRequest, given: Inputs, folder: RequestFolder): Doubt['cause'] | undefined {
-  const used = { ...REQUEST_INPUTS, ...writerOf(entry)?.inputs };
+  const used = { ...REQUEST_INPUTS, ...usedInputs(entry) };
   const wanted = { ...REQUEST_INPUTS, ...carriedInputs(entry, given), ...given };
   const isFromText = followsInputs(entry);
   if (isFromText && (wanted.without_csr === 'true' || !wanted.subject?.trim())) return undefined;

@@ -1,7 +1,6 @@
 /** Decides which stages a migration has, and which keys, objects and files go to each. */
 
-import { existsSync, readdirSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename } from 'node:path';
 import { isKind } from '../../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../../device/migration-abilities.ts';
 import { isConstantSerial } from '../../device/serial-numbers.ts';
@@ -16,7 +15,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { keptName } from '../../primitives/keys/compact-record.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
-import { type KeyRecord, type Locator, shownName } from '../../primitives/keys/key-record.ts';
+import { type KeyRecord, type Locator, locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { renameNotes } from '../../records/identity/rename-notes.ts';
 import type { LeaveList } from '../../records/ledger/leave-list.ts';
@@ -24,19 +23,20 @@ import type { IsOfPair, Ledger } from '../../records/ledger/ledger.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
 import { refuseSwappedDevices, requireOtherDevices } from '../devices/swapped-devices.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
+import { sharedLabelsOf } from '../status/followed-migration.ts';
 import type { Task } from '../status/tasks.ts';
-import { unmatchedTrustNotes } from './check/unmatched-trust.ts';
-import { chooseRoutes, movesAsSurveyed, type Route, type Routes, stageFor, surveyedRoutes } from './choose-route.ts';
+import { chooseRoutes, movesAsSurveyed, type Route, type Routes, stageFor } from './choose-route.ts';
 import { cloningNotes } from './cloned-keys.ts';
+import { requireDecisions } from './decision-mistakes.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
 import { lateCorrections } from './late-corrections.ts';
-import { leftKeysNotice } from './left-keys.ts';
+import { dispositionNotices, leftKeysNotice } from './left-keys.ts';
 import { listedIn, loneObjects } from './listed-objects.ts';
 import { Obstacles } from './obstacles.ts';
 import { playbookOf } from './playbook-changes.ts';
-import { chosenKeys, type OpenMigration } from './progress.ts';
+import { chosenKeys, decidedKeys, type OpenMigration } from './progress.ts';
 import { followedBy } from './result.ts';
 import { type Explained, givenInputs, planStage, type Stage } from './stage.ts';
 import { replacingStage, type SurveyedKey } from './survey/survey.ts';
@@ -96,16 +96,23 @@ export async function findKeyStages(
   const { serial } = survey.source.description;
   ledger.noteName({ name: migration.from, serial });
   work.surveyed.serial = serial;
+  work.surveyed.sharedLabels = sharedLabelsOf(records.map(({ locator }) => locator));
   work.surveyed.hasGoneKeys = goneEntries({ ledger, old: survey.source, keys: records }).length > 0;
+  const followed = await followedBy(work, ledger);
+  const old = { name: migration.from, serial, keys: records, otherObjects: () => loneObjects(work) };
+  const trustNotes = await requireDecisions(followed.choices, old, ledger);
   const routed = await routeKeys(work, survey, { ledger, leave });
   const { listed, isNeeded, chosen, routes, obstacles } = routed;
   await witness?.surveyed(survey.keys, listed, ledger.names);
   const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
   if (leftKeys) await work.caller.notice(leftKeys);
+  const own = records.filter(({ locator }) => listed?.has(locatorName(locator)) !== false);
+  for (const note of leave?.decided ? dispositionNotices(own, leave, migration.from) : [])
+    await work.caller.notice(note);
   // A command that goes on has these notes in its check.
   if (options.dryRun)
     for (const note of [
-      ...unmatchedTrustNotes(migration, { serial, keys: records }, ledger),
+      ...trustNotes,
       ...renameNotes(
         ledger,
         [survey.source, ...survey.targets].map(({ settings, description }) => ({
@@ -119,9 +126,7 @@ export async function findKeyStages(
   for (const [{ record, route: surveyed, reason }, route] of routes)
     if (route.kind !== 'nothing' && surveyed !== 'nothing')
       unplanned.set(keptName(record.locator), { label: shownName(record), reason });
-  // The first plan names the questions of all waves.
   const laterKeys = options.wave === undefined ? [] : survey.keys.filter((key) => !routes.has(key));
-  const otherRoutes = surveyedRoutes(work, laterKeys, { listed, ledger });
   for (const key of laterKeys) if (movesAsSurveyed(key, ledger)) obstacles.noteRoute(keptName(key.record.locator));
   const manifests = new Map<StageName, ListedManifest>();
   for (const name of ['data', 'deks'] as const) {
@@ -156,9 +161,10 @@ export async function findKeyStages(
     versions: new SeenVersions(records, isChosenBy(listed, leave), witness?.appeared),
     isNeeded,
     manifests,
-    foreseen: foreseenTasks(survey, (key) => fateOf(key, routes.get(key) ?? otherRoutes.get(key)), {
+    foreseen: foreseenTasks(survey, (key) => fateOf(key, routes.get(key)), {
+      wave: options.wave,
       ledger,
-      migration: await followedBy(work, ledger),
+      migration: followed,
     }),
     notes: [
       ...cloningNotes(migration, chosen),
@@ -185,6 +191,7 @@ export async function routeKeys(
   const records = keys.map(({ record }) => record);
   const { serial } = source.description;
   const listed = await listedIn(work, records, { serial, ledger });
+  work.decisions.names = ledger.names;
   if (leave !== null) leave.names = ledger.names;
   const isChosen = isChosenBy(listed, leave);
   const along = versionsAlong(work, records, isChosen);
@@ -230,8 +237,8 @@ export async function keyStages(
         ? !key.record.isCertificate && !key.record.isMetaObject && key.refusal === undefined
         : (routes.get(key)?.kind ?? 'move') === 'move';
     const moving = chosen.filter((key) => key.record.exportable && isMoving(key));
-    const locators = moving.map(({ record }) => record.locator).filter((locator) => ledger.isCounted(locator));
-    if (locators.length > 0) stages.push(await escrowStage(work, escrow, chosenKeys(locators, listed)));
+    const records = moving.map(({ record }) => record).filter(({ locator }) => ledger.isCounted(locator));
+    if (records.length > 0) stages.push(await escrowStage(work, escrow, decidedKeys(work, records, listed)));
   }
   const groups = groupBy(chosen, (key) => routes.get(key)?.playbook);
   for (const shipped of [
@@ -286,7 +293,7 @@ function certificatesNote(work: OpenMigration, keys: readonly KeyRecord[]): stri
 function macNote(keys: readonly KeyRecord[]): string | undefined {
   const macKeys = keys.filter(({ attributes: { sign, verify, decrypt } }) => (sign || verify) && !decrypt);
   if (macKeys.length === 0) return undefined;
-  return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, list it under "leave".`;
+  return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, give it the disposition leave.`;
 }
 
 /**
@@ -303,21 +310,13 @@ export async function objectStages(
   if (canCopyObjects(from, to) && isAnyListed && (await mayHaveObjects(work))) {
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
-      source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record.locator : [],
+      source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record : [],
     );
     // Data objects wait for the consent to plaintext, and must not hold up the others.
     for (const group of groupBy(objects, (each) => each.class === 'data').values())
-      stages.push({ ...stage, keyList: chosenKeys(group, listed) });
+      stages.push({ ...stage, keyList: decidedKeys(work, group, listed) });
   }
   return stages;
-}
-
-export async function certificateStages(work: OpenMigration): Promise<readonly Stage[]> {
-  const { certificates } = work.migration;
-  const hasFiles = existsSync(certificates) && readdirSync(certificates).some((name) => !name.startsWith('.'));
-  if (!hasFiles || !isKind(work.to, 'key-generator')) return [];
-  const input = { files: join(certificates, '*') };
-  return [{ name: 'certificates', playbook: await playbookOf(work, 'certificates'), input }];
 }
 
 /**

@@ -45,8 +45,12 @@ function* objectsOf(survey: DeviceSurvey, fateOf: Fate, context: WaveContext): I
     const { record } = surveyed;
     const fate = fateOf(surveyed);
     const name = namedKey(record);
-    if (fate === undefined || migration.choices.whyLeft(name) !== null) continue;
-    const hashes = { listed: migration.choices.listedHashOf(name), input: migration.choices.hmacHash };
+    const { decisions } = migration.choices;
+    const disposition = record.class === 'public' ? undefined : decisions.valueFor('disposition', name);
+    if (disposition === 'destroy' && ledger.whereabouts.find(record) === undefined)
+      yield openKey(dossierOf(ledger, viewOf(record)), ONLY_HERE);
+    if (fate === undefined || disposition === 'destroy' || migration.choices.whyLeft(name) !== null) continue;
+    const hashes = { listed: decisions.valueFor('hmac-hash', name), input: migration.choices.hmacHash };
     const key = dossierOf(ledger, viewOf(record), {
       isReplaced: fate === 'successor',
       isCertified: survey.certificates.has(locatorName(record.locator)),

@@ -1,10 +1,11 @@
-/** Names the keys that a row under `leave` may cover by accident. */
+/** Names the keys that get no copy, because a decision may cover them by accident. */
+
 import { basename } from 'node:path';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { compareNames, namesAndMore } from '../../primitives/encoding/wording.ts';
 import { type KeyRecord, keyKind, shownName } from '../../primitives/keys/key-record.ts';
 import { countsAsKey } from '../../primitives/keys/key-total.ts';
-import { addTo } from '../../primitives/lists-by-key.ts';
+import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
 import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 
@@ -16,14 +17,31 @@ export function leftKeysNotice(keys: readonly KeyRecord[], leave: LeaveList, pat
   const left = new Set<KeyRecord>();
   const byTypedRow = new Map<string, KeyRecord[]>();
   for (const key of keys.filter(countsAsKey))
-    for (const { form, id, type } of leave.rowsFor(namedKey(key))) {
+    for (const { form, id, type } of leave.rowsFor(namedKey(key)).filter(({ isDisposition }) => !isDisposition)) {
       left.add(key);
       if (type !== undefined) addTo(byTypedRow, `${type}/${id}/${form}`, key);
     }
   for (const [only, other] of byTypedRow.values()) if (only !== undefined && other === undefined) left.delete(only);
-  if (left.size === 0) return undefined;
+  return left.size === 0
+    ? undefined
+    : `${basename(path)} leaves ${quantity(left.size, 'key')} behind: ${inWords(left)}`;
+}
 
-  const names = [...left].map((key) => `${shownName(key)} (${keyKind(key)})`).sort(compareNames);
+export function dispositionNotices(keys: readonly KeyRecord[], leave: LeaveList, device: string): readonly string[] {
+  const fateOf = (key: KeyRecord): string | undefined =>
+    leave.rowsFor(namedKey(key)).some(({ isDisposition }) => isDisposition)
+      ? leave.find(namedKey(key))?.value
+      : undefined;
+  const byFate = groupBy(keys.filter(countsAsKey), fateOf);
+  const fates = { leave: `will stay on ${device}`, destroy: 'will get no copy, and will be destroyed by retire' };
+  return Object.entries(fates).flatMap(([disposition, fate]) => {
+    const own = byFate.get(disposition);
+    return own ? `With the disposition ${disposition}, ${quantity(own.length, 'key')} ${fate}: ${inWords(own)}` : [];
+  });
+}
+
+function inWords(keys: Iterable<KeyRecord>): string {
+  const names = [...keys].map((key) => `${shownName(key)} (${keyKind(key)})`).sort(compareNames);
   const rest = names.length > MAX_NAMES ? ' keyferry migrate --dry-run --items lists all of them.' : '';
-  return `${basename(path)} leaves ${quantity(names.length, 'key')} behind: ${namesAndMore(names, MAX_NAMES)}.${rest}`;
+  return `${namesAndMore(names, MAX_NAMES)}.${rest}`;
 }

@@ -9,7 +9,6 @@ import { isRetiring } from '../../playbook/stages.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isCleared } from '../../records/ledger/findings.ts';
-import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import type { MigrationPlanHead } from '../../records/plans/migration-plan.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { type Caller, withDevicePool } from '../caller.ts';
@@ -92,13 +91,14 @@ async function migrateInPool(caller: Caller, asked: MigrateOptions, callbacks: M
 
 async function planRunAndCheck(command: Command): Promise<Ending> {
   const { work, options, callbacks, saved, runs } = command;
-  const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave);
+  // A mistake in this list stops the command before it continues a run.
+  void work.decisions.leave;
   const resumed = await resumeOwnRuns(work, (stage) => !isRetiring(stage), saved?.head.digest);
   runs.push(...resumed);
   if (runs.some(({ state }) => !isOver(state))) return endingOf(command, {});
 
   const isForApprovers = options.out !== undefined && work.migration.approval !== undefined;
-  const draft = await planMigration(work, options, { leave, saved, isSaving: isSaving(options), isForApprovers });
+  const draft = await planMigration(work, options, { saved, isSaving: isSaving(options), isForApprovers });
   const signatures = await missingSignatures(draft);
   if (options.dryRun) return await endWithPlan(command, draft, signatures);
   // Nobody is asked to confirm a plan that still lacks its signatures.

@@ -14,8 +14,8 @@ import { formsOfKey, formsOfName } from '../../primitives/keys/key-name.ts';
 import { type Locator, locatorName, shownLabel, shownName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import type { Names } from '../../records/identity/names.ts';
-import type { Decision } from '../../records/ledger/entry.ts';
 import type { LeaveList } from '../../records/ledger/leave-list.ts';
+import type { Decision } from '../../records/plans/decision.ts';
 import { type Listing, namedKey } from '../../records/plans/key-list.ts';
 import {
   effectsOfStage,
@@ -40,7 +40,8 @@ import { sharingStage } from './sharing.ts';
 import { planStage, type Stage, stageDocument } from './stage.ts';
 import type { SurveyedKey } from './survey/survey.ts';
 
-const leftBy = ({ by, reason }: Decision): string => `${by} leaves it behind: ${reason}`;
+const leftBy = ({ value, by, reason }: Decision): string =>
+  `${by} ${value === 'destroy' ? 'has decided to destroy it' : 'leaves it behind'}: ${reason}`;
 
 const whyUnlisted = (wave: string | undefined): string =>
   wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave';

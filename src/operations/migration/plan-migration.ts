@@ -3,7 +3,6 @@
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import { markClaims } from '../../records/journal/device-claims.ts';
-import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import { Ledger } from '../../records/ledger/ledger.ts';
 import { loadFileJob } from '../project/file-job.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
@@ -24,7 +23,6 @@ import type { GivenConsents } from './stage-status.ts';
 import { optionTasks, StageTasks } from './stage-tasks.ts';
 
 interface Sources {
-  readonly leave: LeaveList | null;
   /** The plan file that the command runs. */
   readonly saved: SavedPlan | undefined;
   /** True if the command writes or shows the whole plan, and runs nothing. */
@@ -38,9 +36,10 @@ export async function planMigration(
   given: GivenConsents,
   sources: Sources,
 ): Promise<MigrationDraft> {
-  const { leave, saved, isSaving } = sources;
-  const work = saved === undefined ? opened : { ...opened, list: await saved.currentList(opened.migration, leave) };
+  const { saved, isSaving } = sources;
+  const work = saved === undefined ? opened : { ...opened, ...(await saved.currentLists(opened)) };
   const { options } = work;
+  const { leave } = work.decisions;
   const file = isSaving ? new (await import('./plan-draft.ts')).PlanDraft(work, leave) : undefined;
   const since = options.dryRun ? null : await markClaims(options.home);
   const found = await findKeyStages(work, leave, {

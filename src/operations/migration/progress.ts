@@ -2,7 +2,7 @@
 
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../../device/adapter.ts';
-import { listedName } from '../../plan/selection/listed-keys.ts';
+import { listedName, readDecisions } from '../../plan/selection/listed-keys.ts';
 import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
 import { type ROUTES, routesBetween } from '../../playbook/shipped.ts';
 import { isConverting, OWN_INPUTS, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
@@ -10,12 +10,17 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
 import { keptName } from '../../primitives/keys/compact-record.ts';
+import { isStatementKind, KIND_NAMES } from '../../primitives/keys/decision-kinds.ts';
 import { requireKnownHash } from '../../primitives/keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
+import type { Decisions } from '../../records/decisions/decisions.ts';
+import { Names } from '../../records/identity/names.ts';
+import { withDecisions } from '../../records/plans/decision.ts';
 import { pinnedDocument } from '../../records/plans/digest.ts';
 import { factLines } from '../../records/plans/facts.ts';
 import type { KeyList, Listing } from '../../records/plans/key-list.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
 import { migrationOf, type PlanHead, stageOf } from '../../records/plans/model.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import type { Caller } from '../caller.ts';
@@ -25,7 +30,7 @@ import { readDevices } from '../project/read-devices.ts';
 import { recordMigration } from '../project/read-migration.ts';
 import { recordOf, withRecord } from '../project/read-run.ts';
 import { continueRun } from '../runs/continue-run.ts';
-import { keyListOf } from '../runs/ready-run.ts';
+import { wholeListOf } from '../runs/ready-run.ts';
 import type { Follow } from '../runs/start-run.ts';
 import { isOver } from '../status/run-record.ts';
 import { hasCorrectedRows, hasTouchedFiles } from './outdated-run.ts';
@@ -39,8 +44,14 @@ export interface OpenMigration extends Work {
   /** The names of the simulated ones among the old, the new and the escrow device. */
   readonly simulated: readonly string[];
   /** Has the serial number of the old device as soon as the command has surveyed it. */
-  readonly surveyed: { serial?: string; hasGoneKeys?: boolean; leftNames?: ReadonlySet<string> };
+  readonly surveyed: {
+    serial?: string;
+    hasGoneKeys?: boolean;
+    leftNames?: ReadonlySet<string>;
+    sharedLabels?: ReadonlySet<string>;
+  };
   readonly list: KeyList | undefined;
+  readonly decisions: Decisions;
   /** The playbook that moves keys to a device of this kind, or undefined if keyferry has none. */
   readonly mover: string | undefined;
   /** The paths of the CSRs that the runs of this command have written so far. */
@@ -67,7 +78,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   // With a plan file, the list is read later, because no change in it may keep an unfinished run from its end.
   const list =
     options.plan === undefined
-      ? await keyListOf({ keys: migration.keys, sheet: migration.sheet, wave: options.wave })
+      ? await wholeListOf({ keys: migration.keys, sheet: migration.sheet, wave: options.wave })
       : undefined;
   for (const note of (list !== undefined && 'rows' in list && list.notes) || []) await work.caller.notice(note);
   if (!options.dryRun) await recordMigration(options.home, migration);
@@ -82,7 +93,8 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
     .flat()
     .filter((name) => file.devices[name]?.driver === 'simulated');
   const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
-  return { ...work, escrowGaps, follow: followRun, from, to, simulated, surveyed: {}, mover, list, ...written };
+  const lists = { list, decisions: readDecisions(migration, list, new Names()) };
+  return { ...work, escrowGaps, follow: followRun, from, to, simulated, surveyed: {}, mover, ...lists, ...written };
 }
 
 /** The fields of a migration that take the place of inputs. */
@@ -154,6 +166,23 @@ export const listingOf = (key: Locator, listed: ReadonlyMap<string, Listing> | n
 /** The list for a stage that works on these keys. They keep what the list of the migration says about them. */
 export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string, Listing> | null): KeyList {
   return { found: new Map(keys.map((key) => [keptName(key), listingOf(key, listed)])) };
+}
+
+/** Statements change nothing that a stage of `migrate` does. */
+const PLANNED_KINDS = KIND_NAMES.filter((kind) => !isStatementKind(kind));
+
+/** Like `chosenKeys`. Each key also gets the decisions that the file of the migration has about it. */
+export function decidedKeys(
+  { decisions }: OpenMigration,
+  keys: readonly Parameters<typeof namedKey>[0][],
+  listed: ReadonlyMap<string, Listing> | null,
+): KeyList {
+  const listingFor = (key: (typeof keys)[number]): Listing => {
+    const listing = listingOf(key.locator, listed);
+    if (decisions.selections.length === 0) return listing;
+    return withDecisions(listing, decisions.about(namedKey(key)), PLANNED_KINDS);
+  };
+  return { found: new Map(keys.map((key) => [keptName(key.locator), listingFor(key)])) };
 }
 
 /**

@@ -2,7 +2,6 @@
 
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
-import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
 import { chooseRoutes, type Route } from './choose-route.ts';
@@ -35,8 +34,7 @@ async function plannedRoutes(work: OpenMigration, survey: DeviceSurvey | undefin
   const { caller, migration, options } = work;
   const ledger = await ledgerIn(options.home, options);
   const surveyed = survey ?? (await surveyDevice(caller, migration.from, { ...options, to: [migration.to] }, ledger));
-  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave);
-  const routed = await routeKeys(work, surveyed, { ledger, leave });
+  const routed = await routeKeys(work, surveyed, { ledger, leave: work.decisions.leave });
   if (survey === undefined || survey.keys.length <= MAX_PLANNED_OBJECTS) {
     const objects = survey === undefined ? await objectStages(work, routed) : [];
     for (const stage of [...(await keyStages(work, routed, ledger)), ...objects])

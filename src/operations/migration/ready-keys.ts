@@ -54,9 +54,10 @@ export class ReadyKeys {
     return keys.some((key) => !this.#isWorking(key));
   }
 
-  /** The playbook of step 2 gets the statement only if one of its keys needs it. */
+  /** The playbook of step 2 gets the statement only if one of its keys needs it. A key can have one of its own. */
   inputFor(keys: readonly KeyView[]): Stage['input'] {
-    return { unused: keys.some((key) => this.#isWorking(key)) ? (this.#migration.choices.unused ?? '') : '' };
+    const { unused = 'each key has its own statement' } = this.#migration.choices;
+    return { unused: keys.some((key) => this.#isWorking(key)) ? unused : '' };
   }
 
   assessed(keys: readonly KeyView[]): readonly AssessedKey[] {

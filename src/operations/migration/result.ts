@@ -104,7 +104,9 @@ export async function followedBy(work: OpenMigration, ledger: Ledger): Promise<F
   const found =
     findMigration(ledger, { file: migration.file, serial }) ??
     follow(ledger, await currentOf(migration, options, ledger.names), serial);
-  return { ...found, from, to };
+  const sharedLabels = (): ReadonlySet<string> =>
+    new Set([...found.sharedLabels(), ...(work.surveyed.sharedLabels ?? [])]);
+  return { ...found, from, to, sharedLabels };
 }
 
 export const remedied = ({ options }: OpenMigration, tasks: readonly Task[], migration: FollowedMigration) =>

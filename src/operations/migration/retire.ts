@@ -9,7 +9,6 @@ import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-ke
 import { markClaims } from '../../records/journal/device-claims.ts';
 import type { KeyView } from '../../records/ledger/entry.ts';
 import { FINDINGS, holdsUpOnlyDestruction } from '../../records/ledger/findings.ts';
-import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
 import type { RunResult } from '../../workflows/engine.ts';
@@ -29,7 +28,7 @@ import { checkJson } from './check/check-report.ts';
 import { isListed, listedIn } from './listed-objects.ts';
 import type { MigrationCallbacks } from './migrate.ts';
 import { retiringPlaybookOf } from './playbook-changes.ts';
-import { chosenKeys, type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
+import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { ReadyKeys } from './ready-keys.ts';
 import {
   conclude,
@@ -42,7 +41,7 @@ import {
   remedied,
 } from './result.ts';
 import { givenInputs, planStage, readStage, runStage, type Stage, stageDocument } from './stage.ts';
-import { statedKeys } from './statements.ts';
+import { retiredKeys, statedKeys } from './statements.ts';
 import type { MigrationOptions } from './work.ts';
 
 export interface RetireOptions extends MigrationOptions {
@@ -157,7 +156,7 @@ function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): voi
   if (givenInputs(work).without_successor !== undefined)
     throw refuse(
       'retire takes only keys that have a copy or a successor',
-      'Leave out without_successor, or use the playbooks retire-keys-… yourself.',
+      'Leave out without_successor, and give the keys that need no copy the disposition destroy.',
     );
 }
 
@@ -228,7 +227,7 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
     keys: taken,
     unstated,
     input,
-  } = step === 3 ? statedKeys(work, due, { listed, ledger }) : { keys: due, unstated: [], input: keys.inputFor(due) };
+  } = step === 3 ? statedKeys(due, { ledger, migration }) : { keys: due, unstated: [], input: keys.inputFor(due) };
   // Step 2 itself settles the tasks of the keys that it takes.
   const settled = new Set(step === 2 ? due : []);
   const working = workingKeyTasks(keys.assessed(ready.filter((key) => !settled.has(key))), migration, step);
@@ -239,10 +238,9 @@ async function findStep(work: OpenMigration, options: RetireOptions): Promise<Fo
     [...notRetiredTasks(open, { ledger, migration }), ...working, ...early, ...lastStatementTasks(unstated)],
     migration,
   );
-  const locators = taken.map(({ locator }) => locator);
-  const keyList = { ...chosenKeys(locators, listed), skipsFixedHalves: migration.choices.isWithoutSwitchOff };
+  const keyList = retiredKeys(taken, listed, { ledger, migration });
   const onlyStates = step === 2 && !keys.switchesOffAny(due);
-  const next = step === undefined || due.length === 0 ? null : { step, onlyStates, keyList, input };
+  const next = step === undefined || taken.length === 0 ? null : { step, onlyStates, keyList, input };
   const warnings = step === 2 ? slowClockNotes(ledger) : [];
   return { parts, tasks, waitingFor: waitsOf(tasks, migration), next, lastWarnings, warnings };
 }
@@ -271,8 +269,9 @@ async function ownKeys(
     all.map(({ key }) => key),
     { ...device, objects: others },
   );
-  const leave = work.migration.leave === undefined ? null : readLeaveList(work.migration.leave, device.ledger.names);
+  work.decisions.names = device.ledger.names;
+  const { leave } = work.decisions;
   const isLeft = ({ key, result }: CheckedKey): boolean =>
-    result.decision !== undefined || Boolean(leave?.find({ kind: key.kind, ...key.locator }));
+    result.decision !== undefined || leave?.find({ kind: key.kind, ...key.locator })?.value === 'leave';
   return { own: all.filter((each) => isListed(each, listed) && !isLeft(each)), listed };
 }

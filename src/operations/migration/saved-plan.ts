@@ -6,28 +6,25 @@ import { restoreSalts } from '../../plan/saved/kept-salts.ts';
 import { plansOf, readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import type { Pin } from '../../plan/saved/pin.ts';
 import { pinOf } from '../../plan/saved/pinned-items.ts';
+import { readDecisions } from '../../plan/selection/listed-keys.ts';
 import { isInWave, readKeyList } from '../../plan/selection/read-key-list.ts';
 import { readClass } from '../../plan/selection/vendor-spellings.ts';
-import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
+import { inputsOf, readMigration } from '../../playbook/migration-file.ts';
+import { bringsObjects } from '../../playbook/stages.ts';
 import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError, orError } from '../../primitives/errors/or-error.ts';
 import { keptName } from '../../primitives/keys/compact-record.ts';
+import { decisionFieldOf } from '../../primitives/keys/decision-kinds.ts';
 import { locatorName, shownName } from '../../primitives/keys/key-record.ts';
-import type { LeaveList } from '../../records/ledger/leave-list.ts';
+import { Names } from '../../records/identity/names.ts';
 import { hasCause, SKIP_REASONS } from '../../records/plans/causes.ts';
-import {
-  isTrustColumn,
-  type KeyList,
-  type KeyRow,
-  type Listing,
-  listingJson,
-  namedKey,
-} from '../../records/plans/key-list.ts';
+import { type KeyRow, type Listing, listingJson } from '../../records/plans/key-list.ts';
 import { type MigrationPlan, promisedItems, type SavedStage } from '../../records/plans/migration-plan.ts';
 import { itemName, type Plan, type PlanItem, releaseItems } from '../../records/plans/model.ts';
 import { releaseField } from '../../records/plans/release-field.ts';
 import { onlyWritesRequests } from '../../records/plans/rewriting.ts';
+import { whyDecidedOtherwise } from '../../workflows/step/later-edits.ts';
 import { requireOwnFolder } from '../project/former-folder.ts';
 import { pinnedPlaybook } from '../runs/bound-playbook.ts';
 import { expectDigest } from '../runs/ready-run.ts';
@@ -36,7 +33,7 @@ import { hasCertificateFiles } from './certificate-stage.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { coverOf, standingOf, whyUnsigned } from './plan-signatures.ts';
 import { requireKeepsKeys } from './playbook-changes.ts';
-import { UNLISTED } from './progress.ts';
+import { type OpenMigration, UNLISTED } from './progress.ts';
 import { keysOfUsers, sharingStage } from './sharing.ts';
 import type { Explained, Stage } from './stage.ts';
 import type { SurveyedKey } from './survey/survey.ts';
@@ -96,10 +93,10 @@ export class SavedPlan {
   }
 
   /**
-   * Returns today's list of keys. Rejects with `plan-outdated` if people have since changed a decision on which the
-   * plan rests.
+   * Returns today's list of keys and decisions. Rejects with `plan-outdated` if people have since changed anything
+   * on which the plan rests.
    */
-  async currentList(migration: Migration, leave: LeaveList | null): Promise<KeyList | undefined> {
+  async currentLists({ migration, options }: Work): Promise<Pick<OpenMigration, 'list' | 'decisions'>> {
     const list =
       migration.keys === undefined ? undefined : await readKeyList(migration.keys, { sheet: migration.sheet });
     const { head, stages } = this.#plan;
@@ -115,16 +112,18 @@ export class SavedPlan {
     if ((head.list === null) !== (migration.keys === undefined))
       changes.push(`${migration.file}: the list of keys was ${head.list === null ? 'added' : 'removed'}`);
     else if (list !== undefined) for (const change of this.#changedRows(list.rows)) changes.push(change);
-    for (const item of leave === null ? [] : stages.flatMap(promisedItems)) {
-      const { source } = item;
-      const decision = source.kind === 'key' ? leave?.find(namedKey(source.record)) : undefined;
-      if (decision !== undefined)
-        changes.push(`${decision.by} now leaves ${itemName(item)} behind: ${decision.reason}`);
+    const decisions = readDecisions(migration, list, new Names());
+    for (const stage of stages.filter(({ name }) => bringsObjects(name))) {
+      const run = { plan: stage.plan.head, playbook: await pinnedPlaybook(stage.plan.head, options) };
+      for (const item of promisedItems(stage)) {
+        const change = whyDecidedOtherwise(run, item, decisions);
+        if (change !== null) changes.push(`${itemName(item)}: ${change}`);
+      }
     }
     for (const { name } of this.#plan.others) this.#open.add(name);
     for (const stage of stages) for (const name of keysOf(stage).keys()) this.#open.add(name);
     this.release();
-    if (changes.length === 0) return list && { ...list, wave: head.wave ?? undefined };
+    if (changes.length === 0) return { list: list && { ...list, wave: head.wave ?? undefined }, decisions };
     const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
     const lines = [`The files of the migration no longer say what ${this.#path} says; no run was started.`];
     throw new KeyferryError('plan-outdated', [...lines, ...changes.slice(0, MAX_CHANGES), ...more].join('\n  '));
@@ -290,11 +289,11 @@ const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
     ),
   );
 
-/** Statements about trust are left out. The gate reads them when it asks, and no stage depends on them. */
+/** Decisions are left out, because only those count that change what a stage does. */
 const cellsOf = ({ newName, wave, columns }: KeyRow): Readonly<Record<string, string | undefined>> => ({
   ...Object.fromEntries(
     Object.entries(columns ?? {})
-      .filter(([title]) => !isTrustColumn(title))
+      .filter(([title]) => decisionFieldOf(title) === undefined)
       .map(([title, cell]) => [title.toLowerCase(), cell]),
   ),
   'the new label': newName?.label,

@@ -2,8 +2,10 @@
 
 import { listedName } from '../../plan/selection/listed-keys.ts';
 import { isConverting } from '../../playbook/stages.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { causeIn } from '../../records/plans/causes.ts';
+import { decidedIn } from '../../records/plans/decision.ts';
 import { namedSuccessorIn } from '../../records/plans/key-list.ts';
 import { isLostUse } from '../../records/plans/lost-uses.ts';
 import type { Plan, PlanItem } from '../../records/plans/model.ts';
@@ -34,7 +36,13 @@ export class StageTasks {
     this.adopting += items.filter(isAdopting).length;
     // No application uses the copies on the escrow device.
     const differences = name === 'escrow' ? [] : (head.differences ?? []);
-    const losses = differences.filter((each) => isLostUse(each) && !this.#allowedLosses.includes(each.attribute));
+    const accepting = (use: string): number =>
+      items.filter(({ source }) => source.kind === 'key' && lossesIn(decidedIn(source, 'allow-lost')).includes(use))
+        .length;
+    const losses = differences.filter(
+      (each) =>
+        isLostUse(each) && !this.#allowedLosses.includes(each.attribute) && accepting(each.attribute) < each.count,
+    );
     for (const { attribute } of losses) this.#lost.add(attribute);
     // Each key is in one group, and counts once however many uses it loses.
     for (const group of groupBy(losses, ({ usage, allLost }) => `${usage}/${allLost}`).values())

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { rowFinder } from '../../plan/selection/listed-keys.ts';
+import { type RowFinder, readDecisions, rowFinder } from '../../plan/selection/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
 import { STAGES } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -19,11 +19,10 @@ import { readNamedFile, readRegularFile } from '../../primitives/storage/read-fi
 import { STATE_RECORDS, stateFolder, statePath } from '../../primitives/storage/state-records.ts';
 import { decodeText, readSource } from '../../primitives/storage/text.ts';
 import { fileError, writeWholeFile } from '../../primitives/storage/write-file.ts';
+import { Decisions } from '../../records/decisions/decisions.ts';
 import { Names } from '../../records/identity/names.ts';
 import type { Choices, CurrentMigration } from '../../records/ledger/current-migration.ts';
-import { readLeaveList } from '../../records/ledger/leave-list.ts';
 import { asStatement, consentIn } from '../../records/ledger/run-facts.ts';
-import { trustFinder } from '../../records/ledger/trust-statements.ts';
 import { ownerIn } from '../../records/plans/key-list.ts';
 import type { SessionOptions } from '../caller.ts';
 import { loadFileJob } from './file-job.ts';
@@ -263,18 +262,17 @@ async function choicesOf(
   names: Names,
   watch: (path: string) => string,
 ): Promise<Choices> {
-  const { approval, keys, requests, certificates, sheet, leave, escrow, to, trust = [] } = migration;
+  const { approval, keys, requests, certificates, leave, escrow, to } = migration;
   const inputs = { ...inputsOf(migration), ...given.migrationInputs };
   const waitingDays = /^\d{1,6}$/.test(inputs.after_days ?? '') ? Number(inputs.after_days) : undefined;
   const hasWaitingTime = inputs.after_days !== undefined;
-  const list = keys === undefined ? undefined : await readRows(watch(keys), sheet, names).catch(operatorError);
+  const list = keys === undefined ? undefined : await readRows(migration, watch(keys), names).catch(operatorError);
   const [rowOf, waves] = list === undefined || list instanceof KeyferryError ? [list, []] : [list.rowOf, list.waves];
   if (leave !== undefined) watch(leave);
-  // Most commands never ask for this list.
-  let leaveList: ReturnType<typeof readLeaveList> | KeyferryError | undefined;
-  const namedTrust = trustFinder(trust, names);
+  const decisions = (list instanceof KeyferryError ? undefined : list?.decisions) ?? new Decisions(migration, names);
   return {
     ...consentIn(inputs),
+    decisions,
     keys,
     listProblem:
       list instanceof KeyferryError
@@ -310,31 +308,24 @@ async function choicesOf(
     },
     newNameOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.newName),
     namedSuccessorOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.namedSuccessor),
-    listedHashOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.hash),
-    listedUsageOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.listedUsage),
     preparedCellOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.preparedCell),
-    statementFor: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.statement),
-    trustIn(key) {
-      const inRow = rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.trust;
-      return inRow === undefined ? namedTrust(key) : [inRow, ...namedTrust(key)];
-    },
     whyLeft(key) {
-      if (leave === undefined) return null;
-      leaveList ??= orError(() => readLeaveList(leave, names));
-      if (leaveList instanceof KeyferryError) return `the list under "leave" cannot be read (${reasonIn(leaveList)})`;
-      const decision = leaveList.find(key);
-      return decision === undefined ? null : `it is left behind by ${decision.by}: ${decision.reason}`;
+      const list = orError(() => decisions.leave);
+      if (list instanceof KeyferryError) return `the list under "leave" cannot be read (${reasonIn(list)})`;
+      const decision = list?.find(key);
+      return decision?.value === 'leave' ? `it is left behind by ${decision.by}: ${decision.reason}` : null;
     },
   };
 }
 
 async function readRows(
+  migration: Migration,
   path: string,
-  sheet: string | undefined,
   names: Names,
-): Promise<{ rowOf: ReturnType<typeof rowFinder>; waves: readonly string[]; owners: readonly string[] }> {
+): Promise<Pick<Choices, 'waves' | 'owners' | 'decisions'> & { readonly rowOf: RowFinder }> {
   const { readKeyList, wavesOf } = await import('../../plan/selection/read-key-list.ts');
-  const list = await readKeyList(path, { sheet });
+  const list = await readKeyList(path, { sheet: migration.sheet });
   const owners = [...new Set(list.rows.map(ownerIn))].filter(Boolean);
-  return { rowOf: rowFinder(list, names), waves: wavesOf(list.rows), owners };
+  const rowOf = rowFinder(list, names);
+  return { rowOf, waves: wavesOf(list.rows), owners, decisions: readDecisions(migration, list, names, rowOf) };
 }

@@ -227,16 +227,16 @@ from: ${from}
 to: ${to}
 
 # Both devices are in ${DEVICES_FILE}. These fields are optional:
-# keys: keys.xlsx                        # which keys, new names, waves
+# keys: keys.xlsx                        # which keys, new names, waves, owners, decisions
 # data: data/files.csv                   # files under non-exportable keys
-# leave: leave.csv                       # what stays, who decided, and why
 # escrow: spare                          # a second HSM for exportable copies; a key service needs one
-# inputs:                                # inputs of the playbooks
-#   elsewhere: "nothing, says NAME"      # what else is encrypted under the old keys; replaced keys and the destruction need it
+# inputs:                                # inputs of the playbooks, for all keys
 #   subject: "CN={label}, O=Example"     # the subject in the CSR of a replaced key pair that has no certificate
-# trust:                                 # replaced signing keys whose signatures nobody needs any more
-#   - keys: [web-0001]
-#     statement: "REASON, says NAME"
+# decisions:                             # answers about particular keys; the screens offer the entries that are due
+#   - keys: [tmp-0001]
+#     disposition: destroy               # or move, replace, leave
+#     decided-by: NAME
+#     decision-reason: REASON
 # approval: { quorum: 2 }                # before each run that changes a device
 # playbooks: { move: ./our-move.yaml }   # in place of a shipped playbook
 `;

@@ -28,7 +28,8 @@ const leadsOut = (value: unknown): boolean => /^[/~]|(^|\/)\.\.(\/|$)/.test(Stri
  */
 export async function readMigrationCopy(migration: Migration, taken: readonly string[]): Promise<MigrationCopy> {
   // A rehearsal has no samples of data keys, and must not touch the real ones.
-  const { deks: _deks, file: _file, requests: _requests, certificates: _certificates, ...fields } = migration;
+  const { deks: _deks, file: _file, requests: _requests, certificates: _certificates, ...written } = migration;
+  const { entryLines: _entryLines, ...fields } = written;
   const { keys, leave, data, playbooks, inputs } = fields;
   const files = new Map<string, Uint8Array>();
   const copied = (field: string, path: string): string => {

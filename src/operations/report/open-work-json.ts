@@ -1,11 +1,12 @@
 /** Renders the open work of a migration for documents. Screens and pages print the same documents. */
 import type { Addition } from '../../playbook/migration-edit.ts';
 import type { FollowedMigration } from '../status/followed-migration.ts';
-import { NAMED_OBJECTS } from '../status/open-work.ts';
 import { blockOf } from '../status/remedies.ts';
 import { BRIEF, wordsOf } from '../status/task-words.ts';
 import { TASK_KINDS, type Task } from '../status/tasks.ts';
 import type { MigrationDocument, OpenWorkDocument, Wait } from './documents.ts';
+
+const SHOWN_OBJECTS = 20;
 
 export function openWorkJson(tasks: readonly Task[], migration: FollowedMigration): OpenWorkDocument {
   const openWork = tasks.map((task) => ({
@@ -13,7 +14,7 @@ export function openWorkJson(tasks: readonly Task[], migration: FollowedMigratio
     who: TASK_KINDS[task.kind].who,
     isDue: task.isDue,
     count: task.count,
-    objects: task.objects.slice(0, NAMED_OBJECTS).map(({ label }) => label),
+    objects: task.objects.slice(0, SHOWN_OBJECTS).map(({ label }) => label),
     text: wordsOf(task, migration),
     // Nobody should paste a statement without having read what it is about.
     ...(!task.isDue &&
@@ -35,9 +36,11 @@ export function waitsOf(tasks: readonly Task[], migration: FollowedMigration): r
 
 const EXAMPLE_LINES = 3;
 
-function lineInWords({ section, name, value }: Addition, file: string): string {
+function lineInWords({ section, name, value, keys }: Addition, file: string): string {
+  const line = `${name}: ${value}`;
   const place = section === undefined ? file : `${section} in ${file}`;
-  return `The line for ${place} is: ${name === undefined ? '-' : `${name}:`} ${value}.`;
+  const text = keys === undefined ? line : `- { keys: [${keys.slice(0, SHOWN_OBJECTS).join(', ')}], ${line} }`;
+  return `The line for ${place} is: ${text}.`;
 }
 
 function commandInWords({ command, needsNewPlan }: Task): readonly string[] {

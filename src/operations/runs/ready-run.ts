@@ -14,10 +14,13 @@ import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
 import { usesServiceKeys } from '../../plan/steps/gated-steps.ts';
 import { requireStatements } from '../../playbook/inputs.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
 import { quoted } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { givesUpKey } from '../../primitives/keys/decision-kinds.ts';
 import { newRunId } from '../../primitives/storage/run-id.ts';
 import type { ClaimMark } from '../../records/journal/device-claims.ts';
+import { decidedIn } from '../../records/plans/decision.ts';
 import type { KeyList } from '../../records/plans/key-list.ts';
 import { type Plan, type PlanHead, releaseItems } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
@@ -38,7 +41,17 @@ export interface ListOptions {
   readonly wave?: string | undefined;
 }
 
-export async function keyListOf({ keys, sheet, wave }: ListOptions): Promise<KeyList | undefined> {
+/** For a single playbook. It leaves out the keys that people have given up, whose fate belongs to a migration. */
+export async function keyListOf(options: ListOptions): Promise<KeyList | undefined> {
+  const list = await wholeListOf(options);
+  if (list === undefined || !('rows' in list)) return list;
+  const rows = list.rows.filter((row) => !givesUpKey(decidedIn(row, 'disposition')));
+  if (rows.length === list.rows.length) return list;
+  const note = `${list.file}: a single playbook leaves out ${quantity(list.rows.length - rows.length, 'row')} with the disposition leave or destroy`;
+  return { ...list, rows, notes: [...(list.notes ?? []), note] };
+}
+
+export async function wholeListOf({ keys, sheet, wave }: ListOptions): Promise<KeyList | undefined> {
   if (keys !== undefined)
     return await (await import('../../plan/selection/read-key-list.ts')).readKeyList(keys, { sheet, wave });
   if (wave !== undefined) throw new KeyferryError('usage', 'A wave is part of a list of keys, and no list was named.');

@@ -32,7 +32,7 @@ export interface BlockedKey {
 
 export function inputTasks(blocked: readonly BlockedKey[]): readonly Task[] {
   return [...groupBy(blocked, ({ input }) => input)].flatMap(([kind, keys]) => {
-    const objects = keys.map(({ object }) => object);
+    const objects = keys.map(({ object, values }) => ({ ...object, values }));
     return tasksFor(kind, objects, { values: [...new Set(keys.flatMap(({ values }) => values))] });
   });
 }

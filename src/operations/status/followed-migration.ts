@@ -25,6 +25,22 @@ export interface FollowedMigration {
   readonly old: ReadDevice | undefined;
   /** For a migration back to a device whose keys are retired: the runs to roll back first, in this order. */
   readonly rollbacks: readonly string[];
+  /** Returns the labels, in hex, that several objects of the old device have. */
+  sharedLabels(): ReadonlySet<string>;
+}
+
+export function sharedLabelsOf(objects: Iterable<Pick<Locator, 'label'> & { readonly class?: string }>): Set<string> {
+  const [seen, shared] = [new Set<string>(), new Set<string>()];
+  // The public key of a pair goes with its private key.
+  for (const { label, class: objectClass } of objects)
+    if (objectClass !== 'public') (seen.has(label) ? shared : seen).add(label);
+  return shared;
+}
+
+function* objectsOn(serial: string | undefined, ledger: Ledger): Parameters<typeof sharedLabelsOf>[0] {
+  for (const { locator, destroyed } of ledger.whereabouts.keys())
+    if (locator.serial === serial && destroyed === undefined) yield locator;
+  for (const entry of ledger.objects.values()) if (entry.serial === serial) yield entry.object;
 }
 
 /** Tells which migration a command is about. Without a name or a file, the state directory decides. */
@@ -87,6 +103,7 @@ export function follow(
   const from = current.from ?? '';
   const old = oldDeviceOf(ledger, current, serial);
   const seen = [...(ledger.checks.get(old?.device.serial ?? '')?.others ?? []), ...(old?.by.devices ?? [])];
+  let shared: ReadonlySet<string> | undefined;
   const isChosen = (key: Locator): boolean => choices.whyLeft(key) === null && choices.whyUnlisted(key) === null;
   return {
     name,
@@ -97,5 +114,9 @@ export function follow(
     manifests: [manifest, deks].flatMap((rows) => rows?.path ?? []),
     old,
     rollbacks: runsBeforeReturn(ledger, { from, to: [choices.to] }, isChosen),
+    sharedLabels() {
+      shared ??= sharedLabelsOf(objectsOn(old?.device.serial, ledger));
+      return shared;
+    },
   };
 }

@@ -1,6 +1,7 @@
 /** Collects the needs of all open objects into the tasks of a migration. */
 
 import type { Dossier } from '../../gate/assessment/dossier.ts';
+import { isToDestroy } from '../../gate/assessment/dossier.ts';
 import { signsRequest } from '../../gate/needs/certificates.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
@@ -19,8 +20,8 @@ export interface OpenWork {
   readonly waves: ReadonlyMap<string, ReadonlySet<TaskKind>>;
 }
 
-/** A screen names three objects of a task, and the block for `trust` has a line for each of this many keys. */
-export const NAMED_OBJECTS = 20;
+/** The block of a screen names this many objects of a task. */
+export const NAMED_OBJECTS = 500;
 
 /** Each task keeps the first `limit` of its objects, sorted by label. */
 export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limit = NAMED_OBJECTS): OpenWork {
@@ -63,7 +64,9 @@ const waveOf = ({ name, isCleared }: OpenObject, { migration }: Context): string
 
 /** Returns no task if there are no objects. */
 export function tasksFor(kind: TaskKind, all: readonly TaskObject[], fields: Partial<Task> = {}): readonly Task[] {
-  const objects = all.slice(0, NAMED_OBJECTS).map(({ name, label, hasArrived }) => ({ name, label, hasArrived }));
+  const objects = all
+    .slice(0, NAMED_OBJECTS)
+    .map(({ name, label, hasArrived, values }) => ({ name, label, hasArrived, values }));
   return all.length === 0 ? [] : [newTask(kind, { count: all.length, objects, ...fields })];
 }
 
@@ -120,8 +123,6 @@ class Tally {
     this.#isDue ||= isDue;
     this.#isAboutMacs &&= key !== undefined && onlyComputesMacs(key);
     this.#hasTrustAnchor ||= key?.isTrustAnchor === true;
-    this.#objects.push({ name, label, hasArrived });
-    if (this.#objects.length > 2 * this.#limit) this.#keepFirst();
     for (const { path } of files ?? []) this.#paths.add(path);
     const noun = key === undefined ? 'object' : 'key';
     if (files === undefined) this.#amounts[noun] = (this.#amounts[noun] ?? 0) + 1;
@@ -129,8 +130,11 @@ class Tally {
     const words = kind === 'old-versions' ? consentWordsIn(objection?.cause) : objection?.lost;
     for (const word of words ?? []) this.#lost.add(word);
     const cause = objection?.cause;
-    if (cause?.code === 'lacks-input' && cause.question === kind)
-      for (const each of cause.values) this.#answers.add(each);
+    const answers = cause?.code === 'lacks-input' && cause.question === kind ? cause.values : undefined;
+    for (const each of answers ?? []) this.#answers.add(each);
+    const isDiscarded = !hasArrived && key !== undefined && isToDestroy(key);
+    this.#objects.push({ name, label, hasArrived, isToDestroy: isDiscarded, values: answers ?? words });
+    if (this.#objects.length > 2 * this.#limit) this.#keepFirst();
     if (objection?.changed === undefined) return;
     const names = objection.changed.join(',');
     const first = this.#changed.get(names);

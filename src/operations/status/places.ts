@@ -14,6 +14,7 @@ export const PLACES = {
   packed: { name: 'packed, arrival not confirmed', style: 'left-out', symbol: '○', colour: 'cyan' },
   backedUp: { name: 'backed up', style: 'left-out', symbol: '○', colour: 'green' },
   leftBehind: { name: 'left behind by a decision', style: 'already-there', symbol: '·', colour: 'cyan' },
+  toDestroy: { name: 'to be destroyed without a copy', style: 'already-there', symbol: '·', colour: 'cyan' },
   cannotLeave: { name: 'non-exportable', style: 'cannot-leave', symbol: '▒', colour: 'red' },
   leftOut: { name: 'left out', style: 'left-out', symbol: '░', colour: 'yellow' },
   toDo: { name: 'only on the old device', style: 'to-do', symbol: '░', colour: 'dim' },

@@ -6,10 +6,9 @@ import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../primitives/errors/or-error.ts';
 import { allowedChanges, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
-import { labelText } from '../../primitives/keys/key-record.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import type { FollowedMigration } from './followed-migration.ts';
-import { NAMED_OBJECTS } from './open-work.ts';
+import { type Answer, entriesFor, unansweredEntries } from './offered-decisions.ts';
 import { TASK_KINDS, type Task, type TaskKind, type TaskObject } from './tasks.ts';
 
 /** Tells how the operator calls `migrate`. */
@@ -28,19 +27,24 @@ export function migrateCommand({ wave, planFile }: Invocation): string {
   return `migrate ${quotedPath(planFile)}`;
 }
 
-const LOSSES: readonly TaskKind[] = ['uses', 'lost-restrictions', 'shared-iv', 'old-versions'];
-
 export function withRemedies(tasks: readonly Task[], migration: FollowedMigration, how: Invocation): readonly Task[] {
-  // The file can have only one line for allow_lost, so each task offers the same one.
-  const losses = tasks.flatMap(({ kind, values }) => (LOSSES.includes(kind) ? values : []));
+  // The file can have only one input allow_lost, so each task offers the same one.
+  const losses = tasks.flatMap(({ kind, values }) => (LOSSES.includes(kind) ? values.filter(isGeneralLoss) : []));
   const edits = tasks.map((task) => additionsFor(task, migration, losses));
   // While the manifest is commented out, an active statement would release keys that its files still need.
   const offersManifest = edits.flat().some(({ name }) => name === 'data' || name === 'deks');
   return tasks.map((task, at) => {
-    const edit = (edits[at] ?? []).map((line) => (line === ELSEWHERE && offersManifest ? CHOSEN_ELSEWHERE : line));
+    const edit = (edits[at] ?? []).map((line) =>
+      line.name === 'elsewhere' && offersManifest ? { ...line, ...ONLY_WITHOUT_DATA } : line,
+    );
     return { ...task, edit, ...commandFor(task, how) };
   });
 }
+
+const LOSSES: readonly TaskKind[] = ['uses', 'lost-restrictions', 'shared-iv', 'old-versions'];
+
+/** A shared IV concerns files, and a device is opened with or without the right to use keys that have a limit. */
+const isGeneralLoss = (word: string): boolean => word.startsWith('iv:') || word === 'usage-limit';
 
 function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 'command' | 'needsNewPlan'> {
   const { option, isStatement, hasNoCommand } = TASK_KINDS[kind];
@@ -58,20 +62,36 @@ function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 
 
 const USUAL_HASHES = ['sha256', 'sha384', 'sha512'];
 
-const ELSEWHERE: Addition = { section: 'inputs', name: 'elsewhere', value: '"nothing else, says NAME"' };
+const ONLY_WITHOUT_DATA = { isChoice: true, comment: 'only if no unlisted data needs them' };
 
-const CHOSEN_ELSEWHERE: Addition = { ...ELSEWHERE, isChoice: true, comment: 'only if no unlisted data needs them' };
+const STATEMENTS = {
+  elsewhere: '"nothing else, says NAME"',
+  'trust-statement': '"REASON, says NAME"',
+  unused: '"no application has used them since DATE, says NAME"',
+} as const;
+
+const choicesOf = (name: Answer['name'], values: readonly string[]): readonly Answer[] =>
+  values.map((value) => ({ name, value, isChoice: true }));
+
+const JUSTIFICATION = [...choicesOf('decided-by', ['"NAME"']), ...choicesOf('decision-reason', ['"REASON"'])];
 
 /** A statement is offered only for keys that have arrived, because it cannot be true before. */
 function additionsFor(task: Task, migration: FollowedMigration, losses: readonly string[]): readonly Addition[] {
   const { from, to, choices, manifests } = migration;
-  const arrived = task.objects.filter(({ hasArrived }) => hasArrived);
+  const { objects } = task;
+  const arrived = objects.filter(({ hasArrived, isToDestroy }) => hasArrived || isToDestroy);
+  const forEach = (answersOf: (values: readonly string[]) => readonly Answer[]): readonly Addition[] =>
+    entriesFor(objects, ({ values = task.values }) => answersOf(values), migration);
+  const statementAbout = (name: keyof typeof STATEMENTS, asked: readonly TaskObject[]): readonly Addition[] => {
+    const open = asked.filter((object) => unansweredEntries(name, [object], migration).length === 0);
+    return entriesFor(open, () => [{ name, value: STATEMENTS[name] }], migration);
+  };
   switch (task.kind) {
     case 'escrow-device':
       return [{ name: 'escrow', value: 'DEVICE', isChoice: true, comment: 'a second HSM of the devices file' }];
     case 'subject':
       return [
-        { section: 'inputs', name: 'subject', value: '"CN={label}"', comment: 'add O= and C= as your CA needs' },
+        ...forEach(() => [{ name: 'subject', value: '"CN={label}"', comment: 'add O= and C= as your CA needs' }]),
         {
           section: 'inputs',
           name: 'without_csr',
@@ -81,17 +101,26 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
         },
       ];
     case 'successor':
-      return task.values.map((name) => ({
-        section: 'inputs',
-        name,
-        value: name === 'type' ? 'aes-256' : 'true',
-        isChoice: true,
-      }));
+      return [
+        ...forEach((values) => (values.includes('also_extractable') ? choicesOf('disposition', ['replace']) : [])),
+        ...(task.values.includes('type')
+          ? [{ section: 'inputs', name: 'type', value: 'aes-256', isChoice: true } as const]
+          : []),
+      ];
+    case 'decision':
+      return entriesFor(
+        objects.filter(({ name }) => choices.decisions.of('disposition', name).length === 0),
+        ({ name }) => [
+          ...choicesOf('disposition', 'serial' in name ? ['leave', 'destroy'] : ['leave']),
+          ...JUSTIFICATION,
+        ],
+        migration,
+      );
     case 'usage':
-      return task.values.map((value) => ({ section: 'inputs', name: 'usage', value, isChoice: true }));
+      return forEach((values) => choicesOf('kms-usage', values));
     case 'hash':
     case 'guessed-hash':
-      return USUAL_HASHES.map((value) => ({ section: 'inputs', name: 'hmac_hash', value, isChoice: true }));
+      return forEach(() => choicesOf('hmac-hash', USUAL_HASHES));
     case 'domains':
       return [
         { section: 'inputs', name: 'domains', value: '"1"', isChoice: true, comment: 'or several, such as "1,3"' },
@@ -102,9 +131,13 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
     case 'shared-iv':
     case 'old-versions':
     case 'uses': {
-      if (task.kind === 'old-versions' && task.values.length === 0) return [];
       const value = JSON.stringify([...new Set([...(choices.allowedLosses ?? []), ...losses])].join(','));
-      return [{ section: 'inputs', name: 'allow_lost', value, isChoice: true }];
+      const general = { section: 'inputs', name: 'allow_lost', value, isChoice: true } as const;
+      const own = forEach((values) => {
+        const words = values.filter((word) => !isGeneralLoss(word));
+        return choicesOf('allow-lost', words.length === 0 ? [] : [JSON.stringify(words.join(','))]);
+      });
+      return task.values.some(isGeneralLoss) ? [general, ...own] : own;
     }
     case 'changed-certificates': {
       const value = JSON.stringify(sortedChanges([...allowedChanges(choices.inputs), ...task.values]).join(','));
@@ -116,52 +149,26 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
       const manifest = { name, value, isChoice: true, comment: 'your manifest, if there is such data' };
       return [
         ...(manifests.length === 0 && !task.isAboutMacs ? [manifest] : []),
-        ...(task.isDue || arrived.length > 0 ? [ELSEWHERE] : []),
+        ...statementAbout('elsewhere', arrived),
       ];
     }
     case 'working-keys':
       return choices.isWithoutSwitchOff ? [] : [{ name: WITHOUT_SWITCH_OFF, value: 'true', isChoice: true }];
     case 'in-use': {
-      const value = '"the last application was stopped on DATE, says NAME"';
-      return task.values.map((name) => ({ section: 'inputs', name, value }));
+      const answer = { name: 'unused', value: '"the last application was stopped on DATE, says NAME"' } as const;
+      const asked = task.values.length === 0 ? [] : objects;
+      return entriesFor(asked, () => [answer], migration).map((addition) => ({ ...addition, replaces: true }));
     }
     case 'unused':
-      return [{ section: 'inputs', name: 'unused', value: '"no application has used them since DATE, says NAME"' }];
+      return statementAbout('unused', objects);
     case 'last-statement':
-      return [ELSEWHERE];
+      return statementAbout('elsewhere', objects);
     case 'trust':
-      return arrived.slice(0, NAMED_OBJECTS).flatMap((key) => trustEntry(key, task, migration));
+      return statementAbout('trust-statement', arrived);
     default:
       return [];
   }
 }
-
-/** Each key gets a line of its own, because people must think about each. */
-function trustEntry(
-  { name, label: shown }: TaskObject,
-  { objects }: Task,
-  { choices }: FollowedMigration,
-): readonly Addition[] {
-  const isLabelShared = objects.some((other) => other.name !== name && other.name.label === name.label);
-  // If a statement names the key already, its name fits other keys too.
-  const needsId = isLabelShared || choices.trustIn(name).length > 0;
-  const label = labelText(name.label) ?? '';
-  const text = needsId ? name.id || label : label || name.id;
-  if (text === '') return [];
-  const entry: Addition = { section: 'trust', value: `{ keys: [${inQuotes(text)}], statement: "REASON, says NAME" }` };
-  // The label of a certificate matches no key, but people know the key by it.
-  const isNamedByCertificate = name.label === '' && shown !== `id ${name.id}`;
-  return [isNamedByCertificate ? { ...entry, comment: inQuotes(shown) } : entry];
-}
-
-/** YAML reads these escapes too. Terminals and migration.yaml do not accept the invisible characters themselves. */
-const inQuotes = (text: string): string =>
-  JSON.stringify(text).replace(
-    /[\p{Cc}\p{Zl}\p{Zp}\u00a0\u00ad\u061c\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/gu,
-    (character) => {
-      return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-    },
-  );
 
 /** Returns the one block that has the lines of all tasks, or undefined if they have none. */
 export function blockOf(tasks: readonly Task[], { file }: FollowedMigration): MigrationEdit | undefined {

@@ -58,16 +58,18 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
     nextOfMigration({ known, migration, waves, keys: places.keys, settled, unseen }, options);
   const { choices } = migration;
   const lacksStatement = (key: AssessedKey): boolean =>
-    (ledger.rowStatementOf(key.view, choices) ?? choices.statement) === undefined;
+    (ledger.statements.ownOf('elsewhere', key.view, choices) ?? choices.statement) === undefined;
   // Step 3 asks for the statement about other data, even if every key has a copy.
-  const unstated =
-    next.step === 3 ? settled.filter((key) => lacksStatement(key) && nextStepOf(key, migration) !== null) : [];
   const working = canRetireKeys(migration.from) ? workingKeyTasks(settled, migration, next.step) : [];
+  // One edit can answer both questions.
+  const isAsked = next.step === 3 || working.some(({ kind }) => kind === 'unused');
+  const unstated = isAsked ? settled.filter((key) => lacksStatement(key) && nextStepOf(key, migration) !== null) : [];
   const all = mergeTasks(tasks, [
     ...working,
     ...taskAbout(
       'last-statement',
       unstated.map(({ view }) => view),
+      { isDue: next.step === 3 },
     ),
   ]);
   return {

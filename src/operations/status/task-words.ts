@@ -7,13 +7,12 @@ import { relative } from 'node:path';
 import { canReencryptFiles, canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { usersIn } from '../../primitives/keys/allowed-losses.ts';
-import { HASH_SETTINGS } from '../../primitives/keys/hmac-hash.ts';
 import { explainedLosses } from '../../primitives/keys/restrictions.ts';
 import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { returnAdvice } from '../../records/ledger/way-back.ts';
 import type { FollowedMigration } from './followed-migration.ts';
-import { NAMED_OBJECTS } from './open-work.ts';
+import { unansweredEntries } from './offered-decisions.ts';
 import type { Task, TaskKind } from './tasks.ts';
 
 const EXAMPLES = 3;
@@ -64,19 +63,19 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'way-back': ({ values }) => returnAdvice(values),
   'escrow-device': escrowDevice,
   successor: (task, migration) =>
-    `"${migration.to.name}" cannot take ${which(task, 'exportable key')}, but can generate successors, which have new material. Allow that with ${task.values.map((name) => (name === 'type' ? 'the input "type"' : name)).join(' and ')}, or give ${them(task)} a row in ${leaveList(migration)}.`,
+    `"${migration.to.name}" cannot take ${which(task, 'exportable key')}, but can generate successors, which have new material. Allow that with ${task.values.map((name) => (name === 'type' ? 'the input "type"' : 'the disposition "replace"')).join(' and ')}, or give ${them(task)} the disposition "leave".`,
   subject: (task) =>
     `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate, or set without_csr.`,
   usage: (task) =>
-    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one. The column kms-usage of a list of keys chooses it for each key. You must then accept the loss of the other uses with allow_lost.`,
+    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one, and write it under kms-usage. You must then accept the loss of the other uses with allow-lost.`,
   hash: (task) =>
-    `Name the hash that the applications use with ${which(task, 'HMAC key')} in ${HASH_SETTINGS}. A KMS key has one hash for ever.`,
+    `Name the hash that the applications use with ${which(task, 'HMAC key')} under hmac-hash. A KMS key has one hash for ever.`,
   domains: (task) =>
     `Name the YubiHSM domains of ${which(task, 'key')} in the input domains. Every application in these domains can use the new keys, and nobody can change that later.`,
   'lost-certificates': (task, migration) =>
     `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in "${here(migration.choices.certificates)}" instead, set without_certificates.`,
-  'lost-restrictions': (task, migration) =>
-    `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow_lost, or give ${them(task)} a row in ${leaveList(migration)}.${task.values.includes('readable') ? KEEP_READABLE : ''}`,
+  'lost-restrictions': (task) =>
+    `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow-lost, or give ${them(task)} the disposition "leave".${task.values.includes('readable') ? KEEP_READABLE : ''}`,
   'other-hash': (task, { to }) =>
     `On "${to.name}", the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
   'not-prepared-key': (task, { to }) =>
@@ -84,7 +83,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'other-usage': (task, { to }) =>
     `On "${to.name}", the usage of ${which(task, 'key')} is not the one under kms-usage.`,
   'guessed-hash': (task, { to }) =>
-    `The hash of ${which(task, 'HMAC key')} on "${to.name}" is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}.`,
+    `The hash of ${which(task, 'HMAC key')} on "${to.name}" is a guess from the length. Name the hash that the applications use under hmac-hash.`,
   uses: lostUses,
   signatures: () => '',
   rollover: (task, { to, choices }) =>
@@ -96,7 +95,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `"${choices.escrow}" has no exportable copy of ${which(task, 'key')}. migrate makes such copies.`,
   'new-versions': (task, { from }) => `Keys were rotated meanwhile, and have ${versions(task, from.name)}.`,
   'unlisted-versions': (task, { from }) =>
-    `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions rows in the list under "leave".`,
+    `The list names only some versions of its keys, and leaves out ${versions(task, from.name)}. Name each key by its label alone, or give these versions the disposition "leave".`,
   simulated: (task, { from, to }) =>
     `"${from.name}" is still needed for ${which(task, 'object')}, because "${to.name}" is simulated. Only a real device can take the place of "${from.name}".`,
   decision: needInWords,
@@ -111,7 +110,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'old-versions': (task) =>
     task.values.length > 0
       ? `The old versions of converted files may still need ${which(task, 'key')}.`
-      : `Nothing will confirm the conversion of the files under ${which(task, 'key')}, so the old keys will stay. Fill in the column sha256, or accept the results with allow_lost when the applications have read them.`,
+      : `Nothing will confirm the conversion of the files under ${which(task, 'key')}, so the old keys will stay. Fill in the column sha256, or accept the results with allow-lost when the applications have read them.`,
   format: otherFormat,
   trust,
   'cut-over': (task, { from, to }) =>
@@ -123,12 +122,12 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'working-keys': workingKeys,
   'in-use': (task, { from }) => `An application may still use ${which(task, 'key')} on "${from.name}".`,
   unused: (task, migration) =>
-    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the input "unused", which step 2 records.${refusedStatement(migration, 'unused')}`,
-  unidentified: (task, migration) =>
-    `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it a row in ${leaveList(migration)}, and delete it with the tools of the device.`,
+    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the statement "unused", which step 2 records.${waysToState('unused', task, migration)}`,
+  unidentified: (task) =>
+    `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it the disposition "leave", and delete it with the tools of the device.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
-    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the input "elsewhere".${columnFor('elsewhere', migration)}${refusedStatement(migration)}`,
+    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the statement "elsewhere".${waysToState('elsewhere', task, migration)}`,
   destruction: () =>
     'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement "elsewhere", in which a person says what other data the keys protect.',
 };
@@ -153,13 +152,20 @@ export const BRIEF: Readonly<Partial<Record<string, string>>> = {
 } satisfies Partial<Record<TaskKind, string>>;
 
 export function wordsOf(task: Task, migration: FollowedMigration): string {
-  return [WORDS[task.kind](task, migration), ...task.remarks, closingOf(task, migration)].filter(Boolean).join(' ');
+  return [WORDS[task.kind](task, migration), ...task.remarks, closingOf(task, migration), limitOf(task)]
+    .filter(Boolean)
+    .join(' ');
+}
+
+function limitOf({ count, objects, edit }: Task): string {
+  if (count <= objects.length || edit.every(({ keys }) => keys === undefined)) return '';
+  return `The lines for the migration name only ${quantity(objects.length, 'key')}. To answer for more, select them by their wave or owner, fill in a column of the list of keys, or answer for all keys under "inputs".`;
 }
 
 function closingOf({ kind }: Task, migration: FollowedMigration): string {
   if (kind === 'changed-certificates')
     return `Put better ones into "${here(migration.choices.certificates)}", or accept the differences with allow_changed.`;
-  return kind === 'decision' ? waysForDecision(migration) : '';
+  return kind === 'decision' ? WAYS_FOR_DECISION : '';
 }
 
 const versions = (task: Task, device: string): string =>
@@ -172,7 +178,7 @@ function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
 
 function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
   const way = choices.isWithoutSwitchOff
-    ? `Before retire destroys ${them(task)}, a person must say in the input "unused" that no application uses ${them(task)}.`
+    ? `Before retire destroys ${them(task)}, a person must say in the statement "unused" that no application uses ${them(task)}.`
     : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}. Step 2 then needs the statement "unused".`;
   return `keyferry cannot switch off ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
 }
@@ -183,7 +189,7 @@ function lostUses(task: Task): string {
       ? ''
       : ' If the new cluster has such a user, a new plan of migrate shares the keys.';
   const lack = `Copies ${task.isDue ? 'lack' : 'will lack'} ${explainedLosses(task.values)}.`;
-  return `${lack} That concerns ${which(task, 'key')}.${sharing} If no application needs it, accept the loss with allow_lost.`;
+  return `${lack} That concerns ${which(task, 'key')}.${sharing} If no application needs it, accept the loss with allow-lost.`;
 }
 
 function certificates(task: Task, migration: FollowedMigration): string {
@@ -198,8 +204,8 @@ function certificates(task: Task, migration: FollowedMigration): string {
 function oldData(task: Task, migration: FollowedMigration): string {
   if (task.isAboutMacs) {
     const way =
-      'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the input "elsewhere".';
-    return `${needInWords(task, migration)} ${way}${columnFor('elsewhere', migration)}${uselessStatement(task, migration)}`;
+      'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the statement "elsewhere".';
+    return `${needInWords(task, migration)} ${way}${waysToState('elsewhere', task, migration)}`;
   }
   const isUnlisted = !task.isDue && migration.manifests.length === 0;
   const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
@@ -209,58 +215,64 @@ function oldData(task: Task, migration: FollowedMigration): string {
 function otherFormat(task: Task, migration: FollowedMigration): string {
   const ways = task.isDue
     ? waysForData(task, migration)
-    : 'A spare copy on a second HSM (an escrow device) can. Without one, say in the input "elsewhere" that no such data exists.';
+    : 'A spare copy on a second HSM (an escrow device) can. Without one, say in the statement "elsewhere" that no such data exists.';
   return `${needInWords(task, migration)} ${ways}`;
 }
 
 function waysForData(task: Task, migration: FollowedMigration): string {
   const { from, to, manifests } = migration;
-  const column = `${columnFor('elsewhere', migration)}${uselessStatement(task, migration)}`;
+  const column = waysToState('elsewhere', task, migration);
   if (manifests.length > 0) {
     const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
-    return `If ${lists} all of it, say so in the input "elsewhere".${column}`;
+    return `If ${lists} all of it, say so in the statement "elsewhere".${column}`;
   }
   const listing = canReencryptFiles(from, to)
     ? 'that data in a manifest (the field "data")'
     : 'its data keys (DEKs) in a manifest (the field "deks")';
-  return `List ${listing}. Then say in the input "elsewhere" that there is no other data.${column}`;
+  return `List ${listing}. Then say in the statement "elsewhere" that there is no other data.${column}`;
 }
 
-function uselessStatement({ objects }: Task, migration: FollowedMigration): string {
-  if (objects.some(({ name }) => migration.choices.statementFor(name) !== undefined))
-    return ' The statement in a row does not cover a key that has taken the name of another one. Ask its owner, and write it again in other words.';
-  if (migration.choices.statement === undefined) return refusedStatement(migration);
-  return ' The present statement does not cover keys that are newer than it. Ask their owners, and write it again in other words.';
+type StatementKind = 'elsewhere' | 'trust-statement' | 'unused';
+
+/** Names the column, and says why the statements that are written down already do not count. */
+function waysToState(kind: StatementKind, task: Task, migration: FollowedMigration): string {
+  const { keys } = migration.choices;
+  const column = keys === undefined ? '' : ` You can also fill in the column "${kind}" of ${here(keys)}.`;
+  return (
+    column + (unansweredEntry(kind, task, migration) ?? (task.isDue ? uselessStatement(kind, task, migration) : ''))
+  );
 }
 
-function refusedStatement({ choices: { inputs } }: FollowedMigration, input = 'elsewhere'): string {
-  const text = inputs[input];
-  const why = text ? whyNoStatement(text, input) : null;
-  return why === null ? '' : ` The present text under "${input}" does not count, because ${why}.`;
+function unansweredEntry(kind: StatementKind, { objects }: Task, migration: FollowedMigration): string | undefined {
+  const [first] = unansweredEntries(kind, objects, migration);
+  return first && ` The text in ${first.place} does not count, because ${whyNoStatementOf(kind, first.entry[kind])}.`;
 }
 
-const columnFor = (column: string, { choices }: FollowedMigration): string =>
-  choices.keys === undefined ? '' : ` For single keys, use the column "${column}" of ${here(choices.keys)}.`;
+const whyNoStatementOf = (kind: StatementKind, text = ''): string | null =>
+  whyNoStatement(text, kind === 'trust-statement' ? 'trust' : kind);
+
+function uselessStatement(kind: StatementKind, { objects }: Task, { choices }: FollowedMigration): string {
+  const [own] = objects.flatMap(({ name }) => choices.decisions.of(kind, name));
+  if (own !== undefined && kind === 'trust-statement')
+    return ' A statement does not count if its name fits several keys, or if it was made for another key or successor. Write the new one in other words.';
+  if (own !== undefined)
+    return ` The statement in ${own.place} does not cover a key that has appeared since, or has taken the name of another one. Ask its owner, and write a new one in other words.`;
+  const text = choices.inputs[kind];
+  if (!text) return '';
+  const why = whyNoStatementOf(kind, text);
+  return why === null
+    ? ' The present statement does not cover keys that are newer than it. Ask their owners, and write a new one.'
+    : ` The present text under "${kind}" does not count, because ${why}.`;
+}
 
 function trust(task: Task, migration: FollowedMigration): string {
-  const isNamed = task.objects.some(({ name }) => migration.choices.trustIn(name).length > 0);
-  const stale = isNamed
-    ? ' A statement does not count if its name fits several keys, or if it was made for another key or successor. Write the new one in other words.'
-    : '';
-  const limit =
-    task.count > NAMED_OBJECTS && task.edit.length > 0
-      ? ` The lines for the migration name only the first ${NAMED_OBJECTS}.`
-      : '';
-  return `${needInWords(task, migration)} When nobody needs them any more, say so for each key under "trust".${columnFor('trust-statement', migration)}${stale}${limit}`;
+  return `${needInWords(task, migration)} When nobody needs them any more, say so in the statement "trust-statement".${waysToState('trust-statement', task, migration)}`;
 }
 
-const leaveList = ({ choices, file }: FollowedMigration): string =>
-  choices.leave === undefined ? `a list under "leave" in ${file}` : here(choices.leave);
-
-const waysForDecision = (migration: FollowedMigration): string =>
-  `To leave an object behind, give it a row in ${leaveList(migration)}. keyferry check has the reasons.`;
+const WAYS_FOR_DECISION =
+  'To leave an object behind, give it the disposition "leave". A key that nobody needs can get the disposition "destroy". keyferry check has the reasons.';
 
 function unlisted(task: Task, migration: FollowedMigration): string {
   const { from, choices } = migration;
-  return `"${from.name}" is still needed for ${which(task, 'object')} that no list names. To take an object along, give it a row in ${here(choices.keys ?? '')}. To leave it behind, give it a row in ${leaveList(migration)}.`;
+  return `"${from.name}" is still needed for ${which(task, 'object')} that no list names. To take an object along, give it a row in ${here(choices.keys ?? '')}. To leave it behind, give it the disposition "leave".`;
 }

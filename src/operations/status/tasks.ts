@@ -75,6 +75,10 @@ export interface TaskObject {
   readonly label: string;
   /** True if the object has a copy or a successor. */
   readonly hasArrived: boolean;
+  /** True if the object will be destroyed without either. */
+  readonly isToDestroy?: boolean;
+  /** The `values` of its task that concern this object. Default: all. */
+  readonly values?: readonly string[] | undefined;
 }
 
 export interface Task {

@@ -1,6 +1,12 @@
 /** Finds what people must do before `retire` can take the keys that cannot be switched off. */
+
 import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
-import { isWorkingKey, nextStepOf, type RetirementStep } from '../../gate/assessment/retirement.ts';
+import {
+  isWorkingKey,
+  lacksUnusedStatement,
+  nextStepOf,
+  type RetirementStep,
+} from '../../gate/assessment/retirement.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
 import type { KeyView } from '../../records/ledger/entry.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
@@ -24,7 +30,7 @@ export function workingKeyTasks(
   migration: FollowedMigration,
   step: RetirementStep | undefined,
 ): readonly Task[] {
-  const { isWithoutSwitchOff, unused } = migration.choices;
+  const { isWithoutSwitchOff } = migration.choices;
   const working = keys.filter((key) => isWorkingKey(key, migration));
   const isInUse = ({ objection }: AssessedKey): boolean => objection?.finding === 'in-use';
   const inUse = working.filter(isInUse);
@@ -41,10 +47,13 @@ export function workingKeyTasks(
   if (!isWithoutSwitchOff) return about('working-keys', step === undefined ? inUse : working, { remarks });
   // Nobody must be advised to delete a key by hand while an application uses it.
   const unidentified = working.filter((key) => nextStepOf(key, migration) === null && !isInUse(key));
-  const unstated = unanswered.length > 0 ? [] : working.filter((key) => nextStepOf(key, migration) === 2);
+  const unstated =
+    unanswered.length > 0
+      ? []
+      : working.filter((key) => nextStepOf(key, migration) === 2 && lacksUnusedStatement(key, migration));
   return [
     ...about('in-use', inUse, { remarks, values: unanswered.length > 0 ? ['unused'] : [] }),
-    ...about('unused', step === 2 && unused === undefined ? unstated : []),
+    ...about('unused', step === 2 ? unstated : []),
     ...about('unidentified', unidentified),
   ];
 }

@@ -82,7 +82,12 @@ async function objectionToItem(
   loss: 'use' | 'key' | 'device',
 ): Promise<string | null> {
   const { playbook, salt, warnings: warned = new Set() } = context;
-  const question = { ...questionOf(step, playbook, draft.scope), record, loss };
+  const question = {
+    ...questionOf(step, playbook, draft.scope),
+    record,
+    loss,
+    isOfMigration: draft.isDiscard === true,
+  };
   // The copy does not exist yet, so only the run can look at it.
   const forecasts: Verdict[] = [];
   for (const earlier of draft.there === null ? stepsBefore(step, playbook, draft.scope) : []) {

@@ -20,15 +20,15 @@ const NAMED = 5;
 const CONSEQUENCES: Readonly<Record<SignerKind, readonly [has: string, follows: string]>> = {
   authority: [
     'with a CA certificate',
-    'A CA must sign CRLs with its old key until its last certificate has expired. The old key stays until a statement under "trust" names it.',
+    'A CA must sign CRLs with its old key until its last certificate has expired. The old key stays until it has a trust-statement.',
   ],
   'self-signed': [
     'with a self-signed certificate',
-    'Whoever has stored that certificate needs the new one. The old key stays until a statement under "trust" names it.',
+    'Whoever has stored that certificate needs the new one. The old key stays until it has a trust-statement.',
   ],
   bare: [
     'without a readable certificate',
-    'Whoever has stored the public key needs the new one. The old key stays until a statement under "trust" names it.',
+    'Whoever has stored the public key needs the new one. The old key stays until it has a trust-statement.',
   ],
   'end-entity': ['with a certificate from a CA', 'Verifiers accept the new certificate, unless they pin the key.'],
 };
@@ -109,7 +109,7 @@ export async function trustWarnings(items: readonly PlanItem[], planning: Planni
   const open = recordsOf(items.filter(({ isTrustOpen }) => isTrustOpen)).map(shownName);
   if (open.length > 0)
     warnings.push(
-      `Verifiers may still need signatures of ${quantity(open.length, 'replaced key')} (${firstNames(open, NAMED)}). A rollback undoes this step. The destruction waits for a statement, with -i trust=… or under "trust" in the migration.`,
+      `Verifiers may still need signatures of ${quantity(open.length, 'replaced key')} (${firstNames(open, NAMED)}). A rollback undoes this step. The destruction waits for a statement, with -i trust=… or with a trust-statement in the migration.`,
     );
   return warnings;
 }

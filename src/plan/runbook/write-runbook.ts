@@ -11,6 +11,7 @@ import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { type KeyRecord, labelText, readable } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
+import { inputsFor } from '../../records/plans/decision.ts';
 import { itemName, type Plan, type PlanDevice, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
 import { itemScope as fileScope } from '../selection/sources.ts';
 import { effectivePlaybook } from '../steps/routes.ts';
@@ -205,7 +206,8 @@ function headingOf({ key, label, source }: PlanItem): string {
 function itemScope(item: PlanItem, scope: Scope, role: string): Scope {
   const { source } = item;
   if (source.kind === 'file') return { ...scope, item: fileScope(source) };
-  return { ...scope, key: keyScope(source.record, runbookKey(source.record, role, item.key), source) };
+  const key = keyScope(source.record, runbookKey(source.record, role, item.key), source);
+  return { ...scope, inputs: inputsFor(scope.inputs, source), key };
 }
 
 function canaryEntries(maker: RunbookMaker, playbook: Playbook, prepared: Scope, head: PlanHead): Headed[] {

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { FILES } from '../../device/built-in/built-ins.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
+import { inputsFor } from '../../records/plans/decision.ts';
 import type { Plan, PlanItem } from '../../records/plans/model.ts';
 import { itemScope, keyScope } from '../selection/sources.ts';
 import { isTemplateKnown, mayRun, templateReferences, templateValue } from '../steps/preview-arguments.ts';
@@ -18,7 +19,8 @@ export const writesFiles = (step: Step): boolean => writtenArguments(step).lengt
 
 function scopeOf({ source }: PlanItem, common: Scope, { over }: Playbook): Scope {
   if (source.kind === 'file') return { item: itemScope(source), ...common };
-  return { key: keyScope(source.record, over?.kind === 'keys' ? over.from : '', source), ...common };
+  const key = keyScope(source.record, over?.kind === 'keys' ? over.from : '', source);
+  return { key, ...common, inputs: inputsFor(common.inputs, source) };
 }
 
 /** An action that creates an object on a device only reads its file, for example a certificate. */

@@ -1,27 +1,26 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 
+import type { Migration } from '../../playbook/migration-file.ts';
 import type { Playbook } from '../../playbook/model.ts';
+import type { DecisionKind } from '../../primitives/keys/decision-kinds.ts';
 import { halvesAmong } from '../../primitives/keys/halves.ts';
 import { formsOfKey, formsOfName, formsOfOldest, formsOfShownLabel } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { nearest } from '../../primitives/schema/nearest.ts';
+import { Decisions } from '../../records/decisions/decisions.ts';
 import type { Names } from '../../records/identity/names.ts';
-import type { RowStatement, TrustStatement } from '../../records/ledger/current-migration.ts';
+import { type Decision, decisionsIn, listedUsageIn, withDecisions } from '../../records/plans/decision.ts';
 import {
   type KeyList,
   type KeyRow,
   type Listing,
-  listedHashIn,
-  listedUsageIn,
   type NamedObject,
   namedKey,
   namedSuccessorIn,
   ownerIn,
   preparedCellIn,
-  statementOf,
-  trustStatementOf,
 } from '../../records/plans/key-list.ts';
 import { isInWave } from './read-key-list.ts';
 import { LISTED_CLASSES } from './vendor-spellings.ts';
@@ -185,28 +184,43 @@ export interface FoundRow {
   readonly owner: string;
   readonly newName: Listing['newName'];
   readonly namedSuccessor: string | undefined;
-  readonly hash: string | undefined;
-  readonly listedUsage: string | undefined;
   readonly preparedCell: string | undefined;
-  readonly statement: RowStatement | undefined;
-  readonly trust: TrustStatement | undefined;
+  readonly decisions: readonly Decision[];
 }
 
-function statementIn(row: KeyRow): RowStatement | undefined {
-  const text = statementOf(row);
-  if (text === undefined) return undefined;
-  return { name: (row.label === undefined ? formsOfRow(row) : formsOfName(row.label))[0] ?? '', text };
+const NO_DECISIONS: readonly Decision[] = [];
+
+function decisionsInRow(row: KeyRow): readonly Decision[] {
+  const all = decisionsIn(row);
+  if (all.length === 0) return NO_DECISIONS;
+  return all.map((decision) => ({ ...decision, place: row.place, name: nameInRow(row, decision) }));
 }
 
-function trustIn(row: KeyRow): TrustStatement | undefined {
-  const text = trustStatementOf(row);
-  if (text === undefined) return undefined;
-  const name = row.id ?? row.label ?? row.name ?? '';
-  return { name, forms: formsOfName(name), text };
+/** The records bind a statement under this name, so it must not change. */
+function nameInRow(row: KeyRow, { kind }: Decision): string {
+  if (kind === 'trust-statement') return row.id ?? row.label ?? row.name ?? '';
+  if (kind !== 'elsewhere') return [...formsOfRow(row), row.class].join();
+  return (row.label === undefined ? formsOfRow(row) : formsOfName(row.label))[0] ?? '';
+}
+
+export type RowFinder = (key: NamedObject, names?: Names) => FoundRow | undefined;
+
+/** `rowOf` is the finder for this list, if the caller has one already. */
+export function readDecisions(
+  migration: Migration,
+  list: KeyList | undefined,
+  names: Names,
+  rowOf?: RowFinder,
+): Decisions {
+  if (list === undefined || !('rows' in list)) return new Decisions(migration, names);
+  const kinds = new Set<DecisionKind>();
+  for (const row of list.rows) for (const { kind } of decisionsIn(row)) kinds.add(kind);
+  const isNeeded = kinds.size > 0 || migration.decisions?.some(({ keys }) => keys === undefined);
+  return new Decisions(migration, names, isNeeded ? { kinds, rowOf: rowOf ?? rowFinder(list, names) } : undefined);
 }
 
 /** Returns a function that finds the row of a key in any wave, without a device. */
-export function rowFinder(list: KeyList, names: Names): (key: NamedObject) => FoundRow | undefined {
+export function rowFinder(list: KeyList, names: Names): RowFinder {
   const rows = new Map<string, FoundRow>();
   /** The rows with a label and an id, by their label. Later versions have other ids. */
   const labelled = new Map<string, FoundRow>();
@@ -216,11 +230,8 @@ export function rowFinder(list: KeyList, names: Names): (key: NamedObject) => Fo
       owner: ownerIn(row),
       newName: row.newName,
       namedSuccessor: namedSuccessorIn(row),
-      hash: listedHashIn(row),
-      listedUsage: listedUsageIn(row),
       preparedCell: preparedCellIn(row),
-      statement: statementIn(row),
-      trust: trustIn(row),
+      decisions: decisionsInRow(row),
     };
     for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
     if (row.label !== undefined && row.id) labelled.set(formsOfName(row.label)[0] ?? '', found);
@@ -232,7 +243,7 @@ export function rowFinder(list: KeyList, names: Names): (key: NamedObject) => Fo
     const [row] = forms.flatMap((form) => rows.get(`${listedClass}/${form}`) ?? rows.get(`/${form}`) ?? []);
     return row ?? whole.map((form) => labelled.get(form))[0];
   };
-  return (key) => rowOf(key) ?? names.underFormerNames(key).flatMap((name) => rowOf(name) ?? [])[0];
+  return (key, history = names) => rowOf(key) ?? history.underFormerNames(key).flatMap((name) => rowOf(name) ?? [])[0];
 }
 
 /** The two halves of a pair are one key, unless the row asks for the public one. */
@@ -247,7 +258,14 @@ function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[
   const ownersOf = halvesAmong(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))));
   const halves = keys.filter((key) => key.class === 'public' && ownersOf(key).length > 0);
   if (halves.length === 0) return found;
-  return new Map([...halves.map((key) => [locatorName(key), {}] as const), ...found]);
+  const listingOf = (half: Locator): Listing => {
+    const [owner, rival] = ownersOf(half);
+    const decisions =
+      owner === undefined || rival !== undefined ? [] : decisionsIn(found.get(locatorName(owner)) ?? {});
+    // A public key shares the fate of its private key, and may lose what that may lose.
+    return withDecisions({}, decisions, ['disposition', 'allow-lost']);
+  };
+  return new Map([...halves.map((key) => [locatorName(key), listingOf(key)] as const), ...found]);
 }
 
 const inWords = ({ name, label = name, id }: KeyRow): string =>

@@ -7,7 +7,12 @@ import { quantity } from '../../primitives/encoding/quantities.ts';
 import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { Problems, summarise } from '../../primitives/errors/problems.ts';
-import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import {
+  DECISION_FIELDS,
+  type DecisionField,
+  decisionFieldOf,
+  mistakesIn,
+} from '../../primitives/keys/decision-kinds.ts';
 import { labelHex, labelText } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
@@ -25,11 +30,8 @@ import {
 } from '../../primitives/storage/table.ts';
 import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
 import {
-  isHashColumn,
   isPreparedColumn,
   isSuccessorColumn,
-  isTrustColumn,
-  isUsageColumn,
   type KeyList,
   type KeyRow,
   PREPARED_COLUMN,
@@ -37,7 +39,6 @@ import {
   resemblesPreparedColumn,
   resemblesUsageColumn,
   USAGE_COLUMN,
-  usageMistake,
 } from '../../records/plans/key-list.ts';
 import { inWaveOrder } from '../../records/plans/wave-order.ts';
 import { plainTitle, readClass } from './vendor-spellings.ts';
@@ -67,7 +68,7 @@ const columnsIn = (titles: readonly string[]): Columns | null =>
 
 const ALL_TITLES: readonly string[] = Object.values(TITLES).flat();
 /** The columns that a row keeps under their titles. */
-const FURTHER_TITLES = ['elsewhere', 'trust-statement', 'adopt-successor', 'hmac-hash', USAGE_COLUMN, PREPARED_COLUMN];
+const FURTHER_TITLES = [...DECISION_FIELDS, 'adopt-successor', PREPARED_COLUMN];
 
 /** Returns the column that an unused one was perhaps meant to be. */
 function meantColumn(title: string): string | undefined {
@@ -208,12 +209,15 @@ function rowsOf(
   for (const cell of heading.filter(({ text }) => /^adopt(ed)?[\s_-]*su/i.test(text)))
     if (cell !== heading.find(({ text }) => isSuccessorColumn(text)))
       refuse(cell, `the column ${cell.text} would be ignored`, 'keys to adopt belong into adopt-successor, once');
-  const hashAt = heading.findIndex(({ text }) => isHashColumn(text));
-  for (const cell of heading.filter(({ text }, at) => isHashColumn(text) && at !== hashAt))
-    refuse(cell, `the column ${cell.text} would be ignored`, 'hashes belong into hmac-hash, once');
-  const usageAt = heading.findIndex(({ text }) => isUsageColumn(text));
+  const decisionsAt = new Map<DecisionField, number>();
+  for (const [at, cell] of heading.entries()) {
+    const field = decisionFieldOf(cell.text);
+    if (field !== undefined && decisionsAt.has(field))
+      refuse(cell, `the column ${cell.text} would be ignored`, `the list can have the column ${field} only once`);
+    else if (field !== undefined) decisionsAt.set(field, at);
+  }
   // If a misspelt column were ignored, its keys would get the usage of the input for ever.
-  for (const cell of heading.filter(({ text }, at) => resemblesUsageColumn(text) && at !== usageAt))
+  for (const cell of heading.filter(({ text }) => resemblesUsageColumn(text) && !decisionFieldOf(text)))
     refuse(cell, `the column ${cell.text} would be ignored`, `usages belong into ${USAGE_COLUMN}, once`);
   const preparedAt = heading.findIndex(({ text }) => isPreparedColumn(text));
   for (const cell of heading.filter(({ text }, at) => isPreparedColumn(text) && at !== preparedAt))
@@ -227,11 +231,13 @@ function rowsOf(
   // A title that cannot be read may be that of a column which decides something.
   for (const cell of heading) if (!cell.flaw?.isMerged) refuseFlaw(cell);
   const successorAt = heading.findIndex(({ text }) => isSuccessorColumn(text));
-  const hasStatements = (title = ''): boolean => title.toLowerCase() === 'elsewhere' || isTrustColumn(title);
   const isDecisive = (at: number): boolean =>
     columns === null
       ? at === 0
-      : known.has(at) || hasStatements(heading[at]?.text) || [successorAt, hashAt, usageAt, preparedAt].includes(at);
+      : known.has(at) ||
+        decisionFieldOf(heading[at]?.text ?? '') !== undefined ||
+        at === successorAt ||
+        at === preparedAt;
   const unread: string[] = [];
   // A hidden id or class only tells keys apart.
   for (const [at, cell] of heading.entries())
@@ -243,13 +249,14 @@ function rowsOf(
     'new-label': columns?.newLabel ?? -1,
     'new-id': columns?.newId ?? -1,
     'adopt-successor': successorAt,
-    'hmac-hash': hashAt,
+    'hmac-hash': decisionsAt.get('hmac-hash') ?? -1,
+    disposition: decisionsAt.get('disposition') ?? -1,
     [PREPARED_COLUMN]: preparedAt,
   }).flatMap(([title, at]) => (at < 0 ? title : []));
   for (const [at, cell] of heading.entries()) {
     const meant = isDecisive(at) || cell.text.toLowerCase() === 'wave' ? undefined : meantColumn(cell.text);
     if (meant === undefined) continue;
-    // Without such a column, a key gets a name, a successor or a KMS key that nobody wanted.
+    // Without such a column, a key gets a name, a copy, a successor or a KMS key that nobody wanted.
     if (lacking.includes(meant))
       refuse(cell, `the column ${cell.text} resembles ${meant}`, `call it ${meant}, or give it a title of its own`);
     else notes.push(`keyferry ignores the column ${cell.text}, which resembles ${meant}`);
@@ -311,12 +318,9 @@ function rowsOf(
     const successor = cells[successorAt];
     if (successor?.storedAs !== undefined)
       refuse(successor, `a spreadsheet has turned the name into the ${successor.storedAs} ${successor.text}`, AS_TEXT);
-    const hash = cells[hashAt];
-    if (hash?.text && readHash(hash.text) === undefined)
-      refuse(hash, `keyferry knows no hash ${hash.text}`, 'write a name such as sha256, or empty the cell');
-    const usage = cells[usageAt];
-    const mistake = usage?.text ? usageMistake(usage.text) : null;
-    if (usage !== undefined && mistake !== null) refuse(usage, mistake.problem, mistake.hint);
+    const fields = Object.fromEntries([...decisionsAt].map(([field, at]) => [field, cells[at]?.text]));
+    for (const { field, problem, hint } of decisionsAt.size === 0 ? [] : mistakesIn(fields))
+      refuse(cells[decisionsAt.get(field) ?? 0] ?? first, problem, `${hint}, or empty the cell`);
     const prepared = cells[preparedAt];
     const flaw = prepared?.text ? preparedMistake(prepared) : null;
     if (prepared !== undefined && flaw !== null) refuse(prepared, flaw.problem, flaw.hint);

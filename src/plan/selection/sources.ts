@@ -24,7 +24,8 @@ import {
   locatorName,
 } from '../../primitives/keys/key-record.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
-import { type Listing, listedHashIn, preparedNameIn } from '../../records/plans/key-list.ts';
+import { listedHashIn } from '../../records/plans/decision.ts';
+import { type Listing, preparedNameIn } from '../../records/plans/key-list.ts';
 import type { Pin } from '../saved/pin.ts';
 import { templateValue } from '../steps/preview-arguments.ts';
 import { arrivalDevices, commonFingerprints } from '../steps/routes.ts';

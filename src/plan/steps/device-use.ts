@@ -3,10 +3,12 @@
  * objects there from different source keys. A run needs a device for itself if it retires or deletes keys, or if only
  * the run will know what its new objects are called.
  */
+
 import { arrivalOf } from '../../device/action-spec.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { Playbook, Scope, Step, Template } from '../../playbook/model.ts';
 import { isKeyRef, labelHex, locatorName, renamed } from '../../primitives/keys/key-record.ts';
+import { inputsFor } from '../../records/plans/decision.ts';
 import { type DeviceUse, itemName, type PlanItem, type UsedObject } from '../../records/plans/model.ts';
 import { itemScope, keyScope } from '../selection/sources.ts';
 import { isKnown, isTemplateKnown, mayRun, templateReferences, templateValue } from './preview-arguments.ts';
@@ -60,7 +62,7 @@ export function* usedObjects(
 
 /** The values that expressions can use for an item before any step has run. */
 export const scopeOfSource = ({ over }: Playbook, inputs: Inputs, source?: PlanItem['source']): Scope => ({
-  inputs,
+  inputs: source?.kind === 'key' ? inputsFor(inputs, source) : inputs,
   steps: {},
   ...(source?.kind === 'key' && over?.kind === 'keys' ? { key: keyScope(source.record, over.from, source) } : {}),
   ...(source?.kind === 'file' ? { item: itemScope(source) } : {}),

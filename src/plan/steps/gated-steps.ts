@@ -11,6 +11,8 @@ import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { isBlocking, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
 import { consentIn } from '../../records/ledger/run-facts.ts';
+import { decidedIn } from '../../records/plans/decision.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
 import { isTemplateKnown, mayRun, namedSteps, templateReferences, templateValue } from './preview-arguments.ts';
 import { deletesOnlyTemporaryObjects, deletesSource, isKept } from './routes.ts';
 
@@ -127,6 +129,10 @@ export function questionOf(step: Step, playbook: Steps, scope: Scope): Omit<KeyQ
     unused: unusedStatementOf(step, scope),
   };
 }
+
+/** True if the plan shows the disposition `destroy` for the item. */
+export const isPlannedDiscard = (item: Pick<PlanItem, 'source'> | null): boolean =>
+  item?.source.kind === 'key' && decidedIn(item.source, 'disposition') === 'destroy';
 
 const endsDecryption = ({ spec }: Step, { each }: Steps): boolean =>
   spec.establishes === 'decryption-off' && !each.some((step) => step.spec.establishes === 'encryption-off');

@@ -1,6 +1,8 @@
 /** Applies the usages in a list of keys. They count only in plans whose new keys can have just one usage. */
+
 import { fixesUsage } from '../../device/action-spec.ts';
-import { listedUsageIn, PREPARED_COLUMN, preparedCellIn, USAGE_COLUMN } from '../../records/plans/key-list.ts';
+import { listedUsageIn } from '../../records/plans/decision.ts';
+import { PREPARED_COLUMN, preparedCellIn, USAGE_COLUMN } from '../../records/plans/key-list.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Candidate } from '../decide-items.ts';
 import type { PreviewContext } from '../steps/step-preview.ts';

@@ -8,12 +8,18 @@ import { formsOfKey } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, locatorIn, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
-import type { RowStatement } from '../ledger/current-migration.ts';
 import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from '../ledger/records.ts';
 import { sharedFolder } from '../ledger/shared-folder.ts';
 import type { Names } from './names.ts';
 
 const FORMAT = STATE_RECORDS['row-statements'].version;
+
+/** A statement that names its key. */
+export interface RowStatement {
+  /** The label by which it names the key, or else the id. */
+  readonly name: string;
+  readonly text: string;
+}
 
 type Key = Pick<KeyRecord, 'locator' | 'kcv'>;
 
@@ -53,6 +59,10 @@ export class RowStatements {
       bindings.length === 0 ||
       bindings.some(({ name, kcv, rank }) => this.#names.isSameObject({ locator: locatorIn(name), kcv, rank }, key))
     );
+  }
+
+  has(statement: RowStatement, key: Key): boolean {
+    return this.#bindingsOf(statement, key).length > 0;
   }
 
   /** Call this with all keys of a listing that have a statement in their rows, before the statements count. */

@@ -5,7 +5,7 @@ import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, type Locator, renamed } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { type Moment, momentOf } from '../order/moment.ts';
-import { listedHashIn } from '../plans/key-list.ts';
+import { listedHashIn } from '../plans/decision.ts';
 import type { PlanDevice, PlanStepLine } from '../plans/model.ts';
 import type { Arrival } from './facts.ts';
 import type { KeyItem } from './item-ending.ts';

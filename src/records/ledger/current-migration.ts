@@ -5,6 +5,7 @@
 
 import type { ManifestRows } from '../../device/built-in/file-states.ts';
 import type { NewName } from '../../primitives/keys/key-record.ts';
+import type { Decisions } from '../decisions/decisions.ts';
 import type { NamedObject } from '../plans/key-list.ts';
 
 /** The inputs with which people let keys go. */
@@ -19,22 +20,6 @@ export interface Consent {
   readonly withoutSuccessor?: boolean;
   /** The hash that applications use with the HMAC keys for which nothing else names one. */
   readonly hmacHash?: string | undefined;
-}
-
-/** A person says that nobody needs signatures of the key with this name any more. */
-export interface TrustStatement {
-  /** A label or an id, as it is written. */
-  readonly name: string;
-  /** The forms of that name; see keys/key-name.ts. */
-  readonly forms: readonly string[];
-  readonly text: string;
-}
-
-/** A statement that names its key: a cell in the column `elsewhere`, or a statement about trust. */
-export interface RowStatement {
-  /** The label by which it names the key, or else the id. */
-  readonly name: string;
-  readonly text: string;
 }
 
 export interface CurrentMigration {
@@ -63,6 +48,8 @@ export interface CurrentMigration {
 
 /** Everything in a migration that lets keys go. The inputs of the command line are included. */
 export interface Choices extends Omit<Consent, 'trust'> {
+  /** The answers about particular keys. They take precedence over the inputs. */
+  readonly decisions: Decisions;
   /** The name of the new device. */
   readonly to: string;
   readonly inputs: Readonly<Record<string, string>>;
@@ -108,16 +95,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   newNameOf(key: NamedObject): NewName | undefined;
   /** Returns the label or id in the column `adopt-successor` of the row of this key. */
   namedSuccessorOf(key: NamedObject): string | undefined;
-  /** Returns the hash in the column `hmac-hash` of the row of this key. */
-  listedHashOf(key: NamedObject): string | undefined;
-  /** Returns the usage in the column `kms-usage` of the row of this key. */
-  listedUsageOf(key: NamedObject): string | undefined;
   /** Returns the cell in the column `kms-key` of the row of this key. */
   preparedCellOf(key: NamedObject): string | undefined;
-  /** Returns the statement in the row of this key. It takes the place of the statement for all keys. */
-  statementFor(key: NamedObject): RowStatement | undefined;
-  /** Returns the statements whose names fit this key. Only its device knows whether they fit other keys too. */
-  trustIn(key: NamedObject): readonly TrustStatement[];
-  /** Returns null unless the list under `leave` has this key, or cannot be read. */
+  /** Returns null unless a decision leaves this key behind, or the list under `leave` cannot be read. */
   whyLeft(key: NamedObject): string | null;
 }

@@ -45,8 +45,8 @@ export interface PreparedKey {
   readonly name?: string | undefined;
 }
 
-/** A named person leaves the object behind. */
-export interface Decision {
+/** Says who has decided that an object gets no copy, and why. */
+export interface Justification {
   readonly by: string;
   readonly reason: string;
 }
@@ -204,7 +204,9 @@ export class KeyEntry {
   /** The signed part of that CSR, in base64. Runs record it for keys without a certificate. */
   declare request: string | undefined;
   /** The run that has written the newest CSR, and the path that the file had then. */
-  declare requestFile: { readonly by: Witness; readonly path: string } | undefined;
+  declare requestFile:
+    | { readonly by: Witness; readonly path: string; readonly subject?: string | undefined }
+    | undefined;
   /** The hash that a list of keys named when the key got its copy or successor. */
   declare listedHash: string | undefined;
   /** The prepared keys in AWS KMS into which runs were to import this key, oldest first. */
@@ -263,8 +265,10 @@ export class KeyEntry {
   declare statement: (Dated & { readonly text: string | null; readonly migration?: string | undefined }) | undefined;
   /** The newest answer of the gate about trust in this replaced key, with the statement on which it rests. */
   declare trust: (Dated & { readonly isOpen: boolean; readonly statement?: string | undefined }) | undefined;
+  /** Set if the last check has found that the disposition `destroy` covers the key. */
+  declare discard: Justification | undefined;
   /** `fingerprint` identifies the key that the decision is about. It has the salt of the check. */
-  decision: (Decision & { readonly fingerprint: Fingerprint | null }) | undefined;
+  decision: (Justification & { readonly fingerprint: Fingerprint | null }) | undefined;
   /**
    * The reason why the newest check found that the key is still needed. A later run that finishes the key removes this
    * objection.
@@ -459,5 +463,5 @@ export interface ObjectEntry {
   checked?: Moment;
   /** Set if that check has found no copy. */
   objection?: Objection | undefined;
-  decision?: Decision;
+  decision?: Justification;
 }

@@ -160,6 +160,18 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     text: 'Nobody can restore a backup without this key pair. Keep it for as long as you need that backup.',
     page: `${OFFLINE}#back-up-a-pkcs11-hsm`,
   },
+  discarded: {
+    text: 'The key has the disposition `destroy`, and nothing else needs it. `keyferry retire` takes it through all three steps.',
+    page: 'docs/8-reference/decisions.md',
+  },
+  unreleased: {
+    text: 'The disposition `destroy` waives only the copy. Convert the listed files of the key, or answer the questions that `keyferry migrate` asks about it.',
+    page: 'docs/8-reference/decisions.md',
+  },
+  'other-disposition': {
+    text: 'The key has a copy although its disposition is `replace`, or a successor although it is `move`. keyferry deletes neither. Remove the disposition, or delete the new key if nothing uses it yet.',
+    page: 'docs/8-reference/decisions.md',
+  },
   'in-use': {
     text: 'The audit log shows a use since step 2 of the retirement, or another key has its name now. Stop the application, write a new statement `unused`, and take step 2 again.',
     page: 'docs/5-retire/retire.md#the-audit-log-of-a-yubihsm',

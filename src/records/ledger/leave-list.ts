@@ -22,7 +22,8 @@ import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import { columnOf, csvTable, resembledTitle, spacedTitle, type TableRow } from '../../primitives/storage/table.ts';
 import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
 import type { Names } from '../identity/names.ts';
-import type { Decision } from './entry.ts';
+import type { Decision } from '../plans/decision.ts';
+import type { Justification } from './entry.ts';
 import { hasType, type Typed, typeIn, typesOf } from './leave-types.ts';
 
 /** Enough for 100,000 objects with long reasons. */
@@ -38,7 +39,8 @@ const TITLES = {
 } as const;
 type Columns = Readonly<Record<keyof typeof TITLES, number>>;
 
-interface Row extends Decision {
+interface Row extends Justification {
+  readonly decision: Decision;
   /** For example `leave.csv:12`. */
   readonly place: string;
   readonly label: string;
@@ -58,7 +60,11 @@ export interface NamedObject extends Versioned, Typed {
 }
 
 /** A decision, with the name and the id by which its row finds objects. */
-export interface NamingRow extends Decision, Pick<Row, 'type'> {
+export interface NamingRow extends Justification, Pick<Row, 'type'> {
+  /** True for the disposition `destroy`. */
+  readonly isDestroy?: boolean;
+  /** True unless the row is one of the list itself. */
+  readonly isDisposition?: boolean;
   /** See `formsOfKey`. */
   readonly form: string;
   /** Empty if the row has no id. */
@@ -87,8 +93,9 @@ export const formsOfObject = (object: NamedObject): readonly string[] => [
 interface Match {
   readonly row: Row;
   readonly form: string;
-  /** Set if the object no longer has the name in the row, so that it is no rival of the one that has it. */
-  readonly isBound?: true;
+  /** Set if the row may fit other objects too: it is meant for many, or this one no longer has its name. */
+  readonly isBound?: boolean;
+  readonly isDisposition?: true;
 }
 
 export class LeaveList {
@@ -103,6 +110,9 @@ export class LeaveList {
   readonly notes: readonly string[];
   /** Set this once the ledger is read, so that a row also finds an object by a former name. */
   names: Names | undefined;
+  /** Finds the dispositions `leave` and `destroy` of a migration, which count like rows of the list. */
+  decided: ((object: NamedObject) => readonly Decision[]) | undefined;
+  readonly #decidedRows = new Map<Decision, Row>();
 
   constructor(rows: readonly Row[], notes: readonly string[] = []) {
     this.notes = notes;
@@ -120,11 +130,15 @@ export class LeaveList {
 
   /**
    * Goes only by the name and the type, so that no object moves or is retired whose row is refused or outdated. Whether
-   * the decision covers the object is a question for `Decisions`.
+   * the decision covers the object is a question for `LeaveBindings`. `leave` takes precedence over `destroy`.
    */
   find(object: NamedObject): Decision | undefined {
-    const [row] = this.rowsFor(object);
-    return row && { by: row.by, reason: row.reason };
+    const all = this.decisionsAbout(object);
+    return all.find(({ value }) => value === 'leave') ?? all[0];
+  }
+
+  decisionsAbout(object: NamedObject): readonly Decision[] {
+    return this.#matchesOf(object).map(({ row }) => row.decision);
   }
 
   /**
@@ -132,13 +146,17 @@ export class LeaveList {
    * with spaces around its label could mean this object instead of another one.
    */
   rowsFor(object: NamedObject): readonly NamingRow[] {
-    const label = Buffer.from(object.label, 'hex').toString();
-    const doubt = this.#doubtAboutSpaces(label);
-    if (doubt) throw new KeyferryError('manifest-invalid', `${doubt}.`, { hint: 'Correct the list, then try again.' });
-    return this.#rowsUnderAnyName(object).map(({ row, form }) => {
-      const { by, reason, id, type } = row;
-      return { by, reason, form, id, type, refusal: this.#refusalOf(row, object) };
+    return this.#matchesOf(object).map(({ row, form, isDisposition = false }) => {
+      const { by, reason, id, type, decision } = row;
+      const [isDestroy, refusal] = [decision.value === 'destroy', this.#refusalOf(row, object)];
+      return { by, reason, form, id, type, refusal, isDestroy, isDisposition };
     });
+  }
+
+  #matchesOf(object: NamedObject): readonly Match[] {
+    const doubt = this.#doubtAboutSpaces(Buffer.from(object.label, 'hex').toString());
+    if (doubt) throw new KeyferryError('manifest-invalid', `${doubt}.`, { hint: 'Correct the list, then try again.' });
+    return this.#rowsUnderAnyName(object);
   }
 
   /**
@@ -163,6 +181,8 @@ export class LeaveList {
     if (rivals === undefined || isExact(row, object)) return undefined;
     const [one, other] = rivals;
     const names = `${one} and ${other}${rivals.size > 2 ? ', among others' : ''}`;
+    if (this.#decidedRows.has(row.decision))
+      return `the disposition in ${row.place} fits several objects (${names}), so it covers none; name each by its id, or give it a row with its label, id and class`;
     return `the row ${basename(row.place)} fits several objects (${names}), so it covers none; give each object that stays behind a row with its label, id and type`;
   }
 
@@ -191,13 +211,23 @@ export class LeaveList {
   #rowsNaming(object: NamedObject): readonly Match[] {
     const [ownLabel] = formsOfKey(object);
     const shown = formsOfShownLabel(object).flatMap((form) => this.#rows.get(form)?.filter(({ id }) => id) ?? []);
-    return formsOfObject(object).flatMap((form) => {
+    const listed = formsOfObject(object).flatMap((form) => {
       const rows = [...(this.#rows.get(form) ?? []), ...(form === ownLabel ? shown : [])].filter(
         ({ id, type }) => (id === '' || id === object.id) && (type === undefined || hasType(object, type)),
       );
       for (const row of rows) this.#unused.delete(row);
       return rows.map((row) => ({ row, form }));
     });
+    const decided = this.decided?.(object).map((decision) => this.#matchOf(decision, object)) ?? [];
+    return decided.length === 0 ? listed : [...listed, ...decided];
+  }
+
+  #matchOf(decision: Decision, { versionOf }: NamedObject): Match {
+    const { value, name = '', group, place = '', by = '', reason = '' } = decision;
+    const row = this.#decidedRows.get(decision) ?? { place, label: name, id: '', by, reason, decision };
+    this.#decidedRows.set(decision, row);
+    const isBound = group !== undefined || versionOf !== undefined;
+    return { row, form: `${value} ${group ?? `name ${name}`}`, isBound, isDisposition: true };
   }
 }
 
@@ -273,5 +303,8 @@ function rowOf(
   }
   const type = typeIn(cell('type').text);
   const untrimmed = cells[columns.label]?.untrimmed;
-  return { place: `${file}:${line}`, label, untrimmed, id, type, by: cell('by').text, reason: cell('reason').text };
+  const [by, reason] = [cell('by').text, cell('reason').text];
+  const place = `${basename(file)}:${line}`;
+  const decision = { kind: 'disposition', value: 'leave', by, reason, place, name: label || id } as const;
+  return { place: `${file}:${line}`, label, untrimmed, id, type, by, reason, decision };
 }

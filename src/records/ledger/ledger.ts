@@ -10,6 +10,7 @@ import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
 import { isPublicObject } from '../../device/adapter.ts';
 import type { ManifestRows } from '../../device/built-in/file-states.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { DecisionKind } from '../../primitives/keys/decision-kinds.ts';
 import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
 import { formsOfKey, type Versioned } from '../../primitives/keys/key-name.ts';
 import {
@@ -23,14 +24,17 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { metaTargetOf } from '../../primitives/keys/meta-object.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
-import { FirstReadings, recordFirstReading, type StatedKey } from '../identity/first-reading.ts';
+import { acceptedLosses } from '../decisions/decisions.ts';
+import { type AskedKey, Statements } from '../decisions/statements.ts';
+import { FirstReadings } from '../identity/first-reading.ts';
 import { Names, type Rename } from '../identity/names.ts';
 import { KeyObjects } from '../identity/objects.ts';
 import { RowStatements } from '../identity/row-statements.ts';
 import { isAtLeast, type Moment, outranks, rankOf } from '../order/moment.ts';
 import { Positions } from '../order/positions.ts';
+import { type Decision, valueAmong } from '../plans/decision.ts';
 import { namedKey } from '../plans/key-list.ts';
-import type { Choices, CurrentMigration, RowStatement, TrustStatement } from './current-migration.ts';
+import type { Choices, CurrentMigration } from './current-migration.ts';
 import type { KeyEntry, KeyView, ObjectEntry } from './entry.ts';
 import type { Dated, LoggedStatement, NamedDevice, Witness } from './facts.ts';
 import { Folders } from './folders.ts';
@@ -77,8 +81,6 @@ export interface Transfer {
   readonly from: NamedDevice;
   readonly to: NamedDevice;
 }
-
-type AskedKey = Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>;
 
 export type FoundRename = Omit<Rename, 'at' | 'displacedAt'> & Partial<Pick<Rename, 'displacedAt'>>;
 
@@ -131,6 +133,7 @@ export class Ledger {
   /** Set if the state directory shares a database with other computers. */
   others: SharedRecords | undefined;
   firstReadings = new FirstReadings();
+  readonly statements = new Statements(this);
   /** Adds what other commands and computers have found since. A run can wait for days before it destroys a key. */
   readAgain: () => Promise<void> = () => Promise.resolve();
   readonly #loggedStatements = new Map<string, LoggedStatement[]>();
@@ -372,52 +375,25 @@ export class Ledger {
    * as long as it stands there, although a run may have recorded it. `typed` is the input of the running command.
    */
   statementOf(key: AskedKey, typed?: string): string | null {
-    if (typed !== undefined && this.covers(typed, key)) return typed;
+    if (typed !== undefined && this.statements.covers(typed, key)) return typed;
     const locator = namedKey(key);
     for (const choices of this.consentsOf(locator.serial)) {
-      if (choices.whyUnlisted(locator) !== null) continue;
-      const ofRow = this.rowStatementOf(key, choices);
-      if (ofRow !== undefined) return ofRow;
-      if (choices.statement !== undefined && this.covers(choices.statement, key)) return choices.statement;
+      const written = choices.whyUnlisted(locator) === null ? this.statements.of('elsewhere', key, choices) : undefined;
+      if (written !== undefined) return written;
     }
     const { text = null, migration } = this.find(key)?.statement ?? {};
     if (text === null || this.migrations.some(({ name }) => name === migration)) return null;
-    return this.covers(text, key) ? text : null;
+    return this.statements.covers(text, key) ? text : null;
   }
 
-  /** Returns the statement in the row of the key, unless it was made about another key with that name. */
-  rowStatementOf(key: AskedKey, choices: Choices): string | undefined {
-    const statement = choices.statementFor(namedKey(key));
-    return statement && this.isAbout(statement, key) ? statement.text : undefined;
-  }
-
-  /** False if the statement was made about another key with the name of this one. */
-  isAbout(statement: RowStatement, key: AskedKey): boolean {
-    return this.rowStatements.covers(statement, statedKey(key));
-  }
-
-  /** A general statement covers only the keys that existed when keyferry first read it. */
-  covers(statement: string, key: AskedKey): boolean {
-    return this.firstReadings.covers(statement, statedKey(key), this.names);
-  }
-
-  /** Binds the statements that are new to the keys that a device has now. `general` are those beside the rows. */
+  /** Binds the statements that are new to the keys that a device has now. `general` are the inputs `elsewhere`. */
   async bindStatements(
     home: string,
     { serial, keys }: { readonly serial: string; readonly keys: readonly KeyRecord[] },
     general: readonly (string | undefined)[],
   ): Promise<void> {
     const rank = rankOf(this.positions.next());
-    for (const statement of general)
-      if (statement !== undefined) await recordFirstReading(home, { serial, statement, rank }, keys);
-    const stated = this.consentsOf(serial).flatMap((choices) =>
-      keys.flatMap((key) => {
-        const aboutData = choices.keys === undefined ? undefined : choices.statementFor(namedKey(key));
-        const aboutTrust = key.class === 'private' ? choices.trustIn(namedKey(key)) : [];
-        return [aboutData ?? [], aboutTrust].flat().map((statement) => [statement, statedKey(key)] as const);
-      }),
-    );
-    await this.rowStatements.bind(home, stated, rank);
+    await this.statements.bind(home, { serial, keys, rank }, general, this.consentsOf(serial));
   }
 
   noteLoggedStatement(serial: string, statement: LoggedStatement): void {
@@ -429,8 +405,18 @@ export class Ledger {
     return this.names.serialsOf(serial).flatMap((each) => this.#loggedStatements.get(each) ?? []);
   }
 
-  trustIn(key: Locator & Versioned): readonly TrustStatement[] {
-    return this.consentsOf(key.serial).flatMap((choices) => choices.trustIn(key));
+  /** Returns the decisions of this kind that select the key. `statements` knows whether a statement covers it. */
+  decisionsOf(kind: DecisionKind, key: Locator & Versioned): readonly Decision[] {
+    return this.consentsOf(key.serial).flatMap(({ decisions }) => decisions.of(kind, key));
+  }
+
+  decidedFor(kind: DecisionKind, key: Locator & Versioned): string | undefined {
+    return valueAmong(this.decisionsOf(kind, key), kind);
+  }
+
+  /** Returns the words of `allow_lost` that the migrations of its device give this key. */
+  lossesOf(key: Locator & Versioned): readonly string[] {
+    return this.consentsOf(key.serial).flatMap((choices) => acceptedLosses(choices, key));
   }
 
   namedSuccessorOf(key: Locator & Versioned): string | undefined {
@@ -596,12 +582,6 @@ export class Ledger {
       [...key.arrivals, ...key.packings, ...key.outcomes, key.packaged, key.receipt, key.trial].forEach(add);
     return runs;
   }
-}
-
-export function statedKey({ locator, kcv, versionOf, versions }: AskedKey): StatedKey {
-  if ((versionOf ?? versions) === undefined) return { locator, kcv, hasVersions: false };
-  const label = versionOf === undefined ? locator.label : labelHex(versionOf);
-  return { locator: { ...locator, id: '', label }, kcv: null, hasVersions: true };
 }
 
 export const manifestsIn = ({ manifest, deks }: CurrentMigration): readonly ManifestRows[] =>

@@ -3,12 +3,13 @@
 import { isPublicObject, type OtherObject } from '../../device/adapter.ts';
 import { compactLocator } from '../../primitives/keys/compact-record.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { statedKey } from '../decisions/statements.ts';
 import { Sightings } from '../identity/objects.ts';
 import { EARLIER_RELEASE, rankOf } from '../order/moment.ts';
 import type { KeyEntry, ObjectEntry } from './entry.ts';
 import type { Dated, Witness } from './facts.ts';
 import { isCleared } from './findings.ts';
-import { type Ledger, type ReadDevice, statedKey } from './ledger.ts';
+import type { Ledger, ReadDevice } from './ledger.ts';
 import { addRecordedProof } from './pair-proofs.ts';
 import { notesOf, type RecordHead, type StoredRecord } from './records.ts';
 import { addResult } from './result-facts.ts';

@@ -34,7 +34,7 @@ import { type Moment, positionIn } from '../order/moment.ts';
 import type { KeyCause } from '../plans/causes.ts';
 import { causeOfCheck } from '../upgrade/causes.ts';
 import { workedIn } from '../upgrade/records.ts';
-import type { Decision, KeyView } from './entry.ts';
+import type { Justification, KeyView } from './entry.ts';
 import type { NamedDevice } from './facts.ts';
 import { FINDINGS, type Finding } from './findings.ts';
 
@@ -122,7 +122,10 @@ export interface CheckResult {
   readonly removedStatement?: string | null | undefined;
   /** The name of a recorded key that this one may be, although it cannot prove that. */
   readonly mayBe?: Locator | undefined;
-  readonly decision?: Decision;
+  /** Set if the object is left behind. */
+  readonly decision?: Justification;
+  /** Set if the disposition `destroy` covers the key. */
+  readonly discard?: Justification;
   /** True if a decision names the object, but is about the object as it was before a change. */
   readonly isChanged?: true;
 }

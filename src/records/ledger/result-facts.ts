@@ -34,8 +34,9 @@ export function addResult(checked: CheckedKey): void {
 
 const ALWAYS = (): boolean => true;
 
-function noteDecisions({ entry, view, result: { decision, removedStatement } }: CheckedKey): void {
+function noteDecisions({ entry, view, result: { decision, discard, removedStatement } }: CheckedKey): void {
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
+  if (discard !== entry.discard) entry.discard = discard;
   const { unused } = entry;
   if (unused !== undefined && unused.by.run === removedStatement) entry.unused = { ...unused, isRemoved: ALWAYS };
 }
@@ -118,7 +119,8 @@ function noteObjection(checked: CheckedKey): void {
   const { entry, result, fact } = checked;
   const { finding, reason, cause, lost, changed, blocked, hasRoute, file, needsNewStatement } = result;
   // The ledger itself knows whether a statement is still missing.
-  const isWaiting = lacksStatement(cause) || finding === 'open-trust' || finding === 'other-format';
+  const isWaiting =
+    (finding !== 'unreleased' && lacksStatement(cause)) || finding === 'open-trust' || finding === 'other-format';
   const isObjecting = !isDoneSince(checked) && !isCleared(result) && !isWaiting;
   entry.objection = isObjecting
     ? { ...fact, finding, reason, cause, lost, changed, blocked, hasRoute, file, needsNewStatement }

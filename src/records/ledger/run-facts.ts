@@ -27,8 +27,10 @@ import {
   prevailing,
   rankOf,
 } from '../order/moment.ts';
+import { decidedIn } from '../plans/decision.ts';
 import { pinnedDocument } from '../plans/digest.ts';
 import { factLines, isUnwrittenManifest, namedDifferences, onlyCompletesCopy } from '../plans/facts.ts';
+import { namedKey } from '../plans/key-list.ts';
 import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLine } from '../plans/model.ts';
 import { rewritesRequests } from '../plans/rewriting.ts';
 import { workOf } from '../plans/work.ts';
@@ -134,14 +136,19 @@ const aliasSteps = ({ each }: PlanHead): string[] =>
 const NEVER = (): boolean => false;
 
 /** Returns a test of the migration as it is at each call. A file that cannot be read has removed nothing. */
-function removalFrom(ledger: Ledger, plan: PlanHead): () => boolean {
+function removalFrom(ledger: Ledger, plan: PlanHead, key?: KeyEntry): () => boolean {
   const name = migrationOf(plan);
   const serial = plan.inventory?.serial ?? '';
   return () => {
     const own = ledger.migrations.filter((migration) => migration.name === name);
     // People can rename their migration.
     const all = own.length > 0 ? own.flatMap(({ choices }) => choices ?? []) : ledger.choicesOf(serial);
-    return all.length > 0 && all.every(({ unused }) => unused === undefined);
+    return (
+      all.length > 0 &&
+      all.every(
+        ({ unused, decisions }) => (unused ?? (key && decisions.valueFor('unused', namedKey(key)))) === undefined,
+      )
+    );
   };
 }
 
@@ -527,7 +534,8 @@ class RunFacts {
     const outputs = this.#requested.get(item.index);
     if (outputs === undefined) return;
     entry.hasRequest = true;
-    entry.requestFile = { by: this.#by, path: outputs.request ?? '' };
+    const subject = item.source.kind === 'key' ? decidedIn(item.source, 'subject') : undefined;
+    entry.requestFile = { by: this.#by, path: outputs.request ?? '', subject };
     if (outputs.content?.der !== undefined) entry.request = outputs.content.der;
   }
 
@@ -666,7 +674,10 @@ class RunFacts {
     const stated = this.#stated.get(index);
     if (stated === undefined || text === undefined || (ending !== 'done' && ending !== 'rolled-back')) return;
     const state = { isWithdrawn: ending === 'rolled-back', isOver: this.#record.isOver };
-    const unused = { ...fact, ...stated, ...state, text: sharedText(text) };
+    const isDecided = stored.item.source.kind === 'key' && decidedIn(stored.item.source, 'unused') !== undefined;
+    const own = isDecided &&
+      stated.isRemoved !== NEVER && { isRemoved: removalFrom(this.#ledger, this.#record.plan, entry) };
+    const unused = { ...fact, ...stated, ...state, ...own, text: sharedText(text) };
     entry.unused = prevailing(entry.unused, unused, ({ isWithdrawn }) => isWithdrawn);
     const { logPosition, logStart } = stated;
     if (logPosition !== undefined)

@@ -66,7 +66,7 @@ export const leftOutReason = (clauses: readonly string[]): string =>
 /** The reasons for which unlisted data or an application may still need a replaced key. */
 export const DATA_REASONS = {
   'no-statement':
-    'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere under inputs in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it',
+    'no listed file needs it, but nobody has said that no other data needs it; say so with elsewhere in the migration, in its row of the list of keys, or with -i elsewhere=… when you retire it',
   'older-statement':
     'it appeared after keyferry had first read the statement "elsewhere", or has got its name since, so that statement does not cover it; ask its owner, and write the statement again in other words, or give the key its own in its row of the list of keys',
   'no-cut-over':

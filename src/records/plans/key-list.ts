@@ -1,10 +1,8 @@
 /** A list of keys narrows a playbook to these keys, and can give them new names. */
-import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import type { Mistake } from '../../primitives/keys/decision-kinds.ts';
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, keyKind, type Locator, type NewName } from '../../primitives/keys/key-record.ts';
 import { type KmsKeyName, readKmsKeyName } from '../../primitives/keys/kms-key-name.ts';
-import { KMS_USAGES, type KmsUsage, readKmsUsage } from '../../primitives/keys/kms-usage.ts';
-import { whyNoStatement } from '../../primitives/keys/statement.ts';
 
 /** The part of a row that stays with the key in its plan and its report. */
 export interface Listing {
@@ -67,10 +65,6 @@ export type KeyList =
       readonly skipsFixedHalves?: boolean;
     };
 
-/** Returns what the column `elsewhere` says about the unlisted data of the key. A placeholder is no statement. */
-export const statementOf = (listing: Listing = {}): string | undefined =>
-  statementUnder(listing, 'elsewhere', (title) => title.toLowerCase() === 'elsewhere');
-
 /** Returns the title of the cell that names the owner. `owner` takes precedence over titles such as `owner email`. */
 export function ownerColumnIn({ columns = {} }: Listing): string | undefined {
   const titles = Object.keys(columns).filter((title) => /owner/i.test(title));
@@ -83,39 +77,16 @@ export const ownerIn = (listing: Listing): string => listing.columns?.[ownerColu
 /** Two names of owners or waves are the same if this text is. People vary the case and the spaces. */
 export const comparableName = (name: string): string => name.normalize().toLowerCase().replace(/\s+/g, ' ').trim();
 
-/** A column `trust` is the user's own. */
-export const isTrustColumn = (title: string): boolean => /^trust[\s_-]?statement$/i.test(title);
-
-export const trustStatementOf = (listing: Listing): string | undefined =>
-  statementUnder(listing, 'trust', isTrustColumn);
-
 export const isSuccessorColumn = (title: string): boolean => /^adopt[\s_-]?successor$/i.test(title);
 
 /** Returns the label or id of the key on the new device that an application has generated in the place of this one. */
 export const namedSuccessorIn = ({ columns = {} }: Listing = {}): string | undefined =>
   Object.entries(columns).find(([title]) => isSuccessorColumn(title))?.[1];
 
-export const isHashColumn = (title: string): boolean => /^hmac[\s_-]*hash$/i.test(title);
-
-export const listedHashIn = ({ columns }: Listing): string | undefined =>
-  columns && readHash(Object.entries(columns).find(([title]) => isHashColumn(title))?.[1]);
-
 export const USAGE_COLUMN = 'kms-usage';
-
-export const isUsageColumn = (title: string): boolean => /^kms[\s_-]*usage$/i.test(title);
 
 export const resemblesUsageColumn = (title: string): boolean =>
   /^(aws[\s_-]*)?kms[\s_-]*(key[\s_-]*)?usages?$/i.test(title);
-
-/** Returns null if the cell names a usage. */
-export function usageMistake(cell: string): { readonly problem: string; readonly hint: string } | null {
-  if (readKmsUsage(cell) !== undefined) return null;
-  const hint = `write one of these, or empty the cell: ${KMS_USAGES.join(', ')}`;
-  return { problem: `AWS KMS has no usage ${cell}`, hint };
-}
-
-export const listedUsageIn = ({ columns }: Listing): KmsUsage | undefined =>
-  columns && readKmsUsage(Object.entries(columns).find(([title]) => isUsageColumn(title))?.[1]);
 
 export const PREPARED_COLUMN = 'kms-key';
 
@@ -131,8 +102,8 @@ export const preparedCellIn = ({ columns }: Listing): string | undefined =>
 export const preparedNameIn = (listing: Listing): KmsKeyName | undefined =>
   readKmsKeyName(preparedCellIn(listing) ?? '');
 
-/** Returns a function that gets the cells of that column from top to bottom, and answers like `usageMistake`. */
-export function preparedCellChecker(): (cell: { text: string; line: number }) => ReturnType<typeof usageMistake> {
+/** Returns a function that gets the cells of that column from top to bottom, and returns null for a good one. */
+export function preparedCellChecker(): (cell: { text: string; line: number }) => Mistake | null {
   const lines = new Map<string, number>();
   return ({ text, line }) => {
     const { name } = readKmsKeyName(text) ?? {};
@@ -149,15 +120,6 @@ export function preparedCellChecker(): (cell: { text: string; line: number }) =>
     lines.set(name, line);
     return null;
   };
-}
-
-function statementUnder(
-  { columns = {} }: Listing,
-  subject: string,
-  isMeant: (title: string) => boolean,
-): string | undefined {
-  const [, text] = Object.entries(columns).find(([title]) => isMeant(title)) ?? [];
-  return text !== undefined && whyNoStatement(text, subject) === null ? text : undefined;
 }
 
 /** Returns undefined if the key keeps its name. */

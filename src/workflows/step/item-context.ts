@@ -9,6 +9,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { FINGERPRINT_METHODS, sameFingerprint } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
 import { isCreatedAnew, isKnownByCreation } from '../../primitives/keys/recognise-key.ts';
+import { inputsFor } from '../../records/plans/decision.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -26,7 +27,7 @@ export function itemContext(
   const { index, source } = planned;
   const subject =
     source.kind === 'key'
-      ? { key: keyScope(source.record, sourceRole(run.playbook), source) }
+      ? { key: keyScope(source.record, sourceRole(run.playbook), source), inputs: inputsFor(run.inputs, source) }
       : { item: itemScope(source) };
   return new SequenceContext({
     scope: 'each',

@@ -9,12 +9,16 @@ import { retiredAt } from '../../gate/assessment/recorded.ts';
 import { DAY_MS } from '../../gate/waiting-time.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { applicationName } from '../../primitives/keys/application-name.ts';
-import { isObjectClass } from '../../primitives/keys/key-record.ts';
+import { type DecisionKind, KIND_NAMES } from '../../primitives/keys/decision-kinds.ts';
+import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
+import { isObjectClass, USAGE_ATTRIBUTES } from '../../primitives/keys/key-record.ts';
+import type { Decisions } from '../../records/decisions/decisions.ts';
 import type { Choices, CurrentMigration } from '../../records/ledger/current-migration.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
+import { decidedIn, valueAmong } from '../../records/plans/decision.ts';
 import {
-  listedHashIn,
   namedKey,
   namedSuccessorIn,
   PREPARED_COLUMN,
@@ -36,13 +40,48 @@ export function whyNotMigrated(run: PlannedRun, item: PlanItem, migration: Curre
   const dropped = run.plan.devices.find(({ role, name }) => role in run.playbook.devices && !devices.includes(name));
   if (dropped !== undefined) return `${file} no longer names ${dropped.name} for this stage`;
   const key = namedKey(source.record);
-  const reason = choices.whyLeft(key) ?? whyTooFewSignatures(run, choices) ?? whyOtherInputs(run, choices);
+  const reason =
+    choices.whyLeft(key) ??
+    whyDecidedOtherwise(run, item, choices.decisions) ??
+    whyTooFewSignatures(run, choices) ??
+    whyOtherInputs(run, choices);
   // The public key of a pair has no row of its own.
   if (reason !== null || key.class === 'public') return reason;
   if (!isObjectClass(key.class)) return choices.whyUnlisted(key, source) ?? whyRenamed(run, item, choices);
   // Rows of several waves can name one object, and a row can call a lone public key "public".
   if (key.class === 'public-key' && choices.whyUnlisted({ ...key, class: 'public' }) === null) return null;
   return choices.whyUnlisted(key);
+}
+
+/** Compares only the decisions that change what this run does with the item. */
+export function whyDecidedOtherwise(
+  { plan, playbook }: Pick<PlannedRun, 'plan' | 'playbook'>,
+  { source, action }: PlanItem,
+  decisions: Decisions,
+): string | null {
+  if (source.kind !== 'key' || action !== 'move') return null;
+  const { record } = source;
+  const now = decisions.about(namedKey(record));
+  const isReplacing = playbook.each.some(({ spec }) => spec.establishes === 'successor');
+  const allowed = [isReplacing ? 'replace' : 'move', decidedIn(source, 'disposition')];
+  const other = now.find(({ kind, value }) => kind === 'disposition' && !allowed.includes(value));
+  if (other?.value === 'leave') return `${other.by} now leaves it behind: ${other.reason}`;
+  if (other !== undefined) return `its disposition is ${other.value} now (${other.place})`;
+  if (record.class === 'public') return null;
+  const kept = [plan.inputs.allow_lost, valueAmong(now, 'allow-lost')].flatMap(lossesIn);
+  // A copy lacks a use whatever people say, and only the gate asks for that consent.
+  const isWithdrawn = (word: string): boolean => !kept.includes(word) && !USAGE_ATTRIBUTES.some((use) => use === word);
+  const withdrawn = lossesIn(decidedIn(source, 'allow-lost')).find(isWithdrawn);
+  if (withdrawn !== undefined) return `its decision under allow-lost no longer has ${withdrawn}`;
+  const kinds = {
+    'hmac-hash': isHmacKey(record) && fixesUsage(playbook.each),
+    [USAGE_COLUMN]: fixesUsage(playbook.each),
+    subject: isReplacing && record.class === 'private' && Object.hasOwn(playbook.inputs, 'subject'),
+  } satisfies Partial<Record<DecisionKind, boolean>>;
+  const changed = KIND_NAMES.find(
+    (kind) => Reflect.get(kinds, kind) && valueAmong(now, kind) !== decidedIn(source, kind),
+  );
+  return changed === undefined ? null : `its decision under ${changed} has changed since this run was planned`;
 }
 
 /** An input that was typed for the run, or saved in a plan file, counts more than the file of the migration. */
@@ -66,10 +105,6 @@ function whyRenamed({ plan, playbook }: PlannedRun, item: PlanItem, choices: Cho
   const successor = choices.namedSuccessorOf(namedKey(record));
   if (successor !== namedSuccessorIn(source))
     return 'its cell under adopt-successor has changed since this run was planned';
-  if (choices.listedHashOf(namedKey(record)) !== listedHashIn(source))
-    return 'its cell under hmac-hash has changed since this run was planned';
-  if (fixesUsage(playbook.each) && choices.listedUsageOf(namedKey(record)) !== source.listedUsage)
-    return `its cell under ${USAGE_COLUMN} has changed since this run was planned`;
   if (fixesUsage(playbook.each) && choices.preparedCellOf(namedKey(record)) !== preparedCellIn(source))
     return `its cell under ${PREPARED_COLUMN} has changed since this run was planned`;
   // A key that has or had a successor keeps the name of that successor, whatever the list says.

@@ -10,7 +10,7 @@ import type { Question } from '../../gate/questions.ts';
 import { statementBehind, type Verdict } from '../../gate/verdict.ts';
 import { judgeRetirement } from '../../gate/waiting-time.ts';
 import { whyWithdrawn } from '../../gate/withdrawn.ts';
-import { factOf, isArrivalFact, isGated, lossOf, questionOf } from '../../plan/steps/gated-steps.ts';
+import { factOf, isArrivalFact, isGated, isPlannedDiscard, lossOf, questionOf } from '../../plan/steps/gated-steps.ts';
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { isKept } from '../../plan/steps/routes.ts';
 import { generatingDevices } from '../../plan/steps/step-preview.ts';
@@ -97,6 +97,8 @@ export async function passGate(
       ...questionOf(step, run.playbook, context.values),
       // The gate reads the inputs of a migration's file as they are now.
       ...(isRetiring && { ...consentIn(typedInputs(run.plan)), isRetired: isItem }),
+      // The approvers have read for which keys there is no copy.
+      isOfMigration: isRetiring && isItem && isPlannedDiscard(planned),
     };
     // If the plan has shown the operator a copy or successor of the key, that key must still have one now.
     const isClaimed = isItem && (question.isClaimed || planned?.gate === 'proven');

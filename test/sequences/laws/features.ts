@@ -43,6 +43,7 @@ export const FEATURE_OF_FIELD: Readonly<Record<string, keyof Row>> = {
   data: 'data',
   deks: 'deks',
   leave: 'leave',
+  decisions: 'statements',
   trust: 'statements',
   'without-switch-off': 'working',
   inputs: 'copies',

@@ -81,6 +81,7 @@ const ROOMS: Readonly<Record<string, string>> = {
   'src/plan/runbook/': 'runbook',
   'src/records/ledger/': 'ledger',
   'src/records/identity/': 'ledger',
+  'src/records/decisions/': 'ledger',
   'src/records/order/': 'order',
   'src/records/approvals/': 'approvals',
   'src/records/journal/': 'journal',

@@ -11,13 +11,15 @@ const folder = folderOfFile();
 const file = join(folder, 'migration.yaml');
 
 const HEAD = 'keyferry: 1\nmigration: leave\nfrom: old\nto: new\n';
-const OLD_TRUST = { keys: ['web'], statement: 'it is unused, says Anna' };
-const NEW_TRUST = { keys: ['mail'], statement: 'it is unused, says Bert' };
+const OLD_TRUST = { keys: ['web'], 'trust-statement': 'it is unused, says Anna' };
+const NAMES = Array.from({ length: 30 }, (_, at) => `mail-${at}`);
+const NEW_TRUST = { keys: NAMES, 'trust-statement': 'it is unused, says Bert' };
 const ADDITIONS: readonly Addition[] = [
   { name: 'escrow', value: 'spare', isChoice: true, comment: 'a second HSM' },
   { section: 'inputs', name: 'elsewhere', value: '"nothing, says Anna"' },
   { section: 'inputs', name: 'allow_lost', value: '"wrap"', isChoice: true },
-  { section: 'trust', value: JSON.stringify(NEW_TRUST) },
+  { section: 'decisions', keys: NAMES, about: 'Mail', name: 'trust-statement', value: '"it is unused, says Bert"' },
+  { section: 'decisions', keys: NAMES, name: 'hmac-hash', value: 'sha256', isChoice: true },
 ];
 
 function paste(content: string | Uint8Array, additions = ADDITIONS) {
@@ -29,7 +31,7 @@ function paste(content: string | Uint8Array, additions = ADDITIONS) {
   return edit;
 }
 
-const trustBlock = 'trust:\n  - keys: [web]\n    statement: it is unused, says Anna\n';
+const trustBlock = 'decisions:\n  - keys: [web]\n    trust-statement: it is unused, says Anna\n';
 const FILES: Readonly<Record<string, readonly [content: string, inputs: object, trust: readonly object[]]>> = {
   'no sections': [HEAD, {}, []],
   'no line end': [HEAD.trimEnd(), {}, []],
@@ -38,7 +40,7 @@ const FILES: Readonly<Record<string, readonly [content: string, inputs: object, 
   'inputs in its middle': [`inputs:\n    extractable: true # why\n\n${HEAD}`, { extractable: true }, []],
   'inputs in braces': [`${HEAD}inputs: { extractable: true }\nrequests: csr\n`, { extractable: true }, []],
   'braces on several lines': [`inputs: {\n  a: 1,\n  b: "x: y"\n  }\n${HEAD}`, { a: 1, b: 'x: y' }, []],
-  'empty braces': [`${HEAD}inputs: {}\ntrust: []\n`, {}, []],
+  'empty braces': [`${HEAD}inputs: {}\ndecisions: []\n`, {}, []],
   'inputs that are all commented out': [`inputs:\n  # a: 1\n${HEAD}`, {}, []],
   'null for its inputs': [`${HEAD}inputs: ~\n`, {}, []],
   'an empty statement': [`${HEAD}inputs:\n  elsewhere: ""\n  a: 1\n`, { a: 1 }, []],
@@ -46,7 +48,7 @@ const FILES: Readonly<Record<string, readonly [content: string, inputs: object, 
   'a quoted name': [`${HEAD}"inputs":\n  a: 1\n`, { a: 1 }, []],
   'both sections apart': [`${trustBlock}${HEAD}inputs:\n  a: 1\n`, { a: 1 }, [OLD_TRUST]],
   'a list that is not indented': [`${HEAD}${trustBlock.replaceAll(/^ {2}/gm, '')}requests: csr\n`, {}, [OLD_TRUST]],
-  'trust in brackets': [`${HEAD}trust: [${JSON.stringify(OLD_TRUST)}]\n`, {}, [OLD_TRUST]],
+  'decisions in brackets': [`${HEAD}decisions: [${JSON.stringify(OLD_TRUST)}]\n`, {}, [OLD_TRUST]],
   'line ends of Windows': [`${HEAD}inputs:\n  a: 1\n`.replaceAll('\n', '\r\n'), { a: 1 }, []],
   'every line indented': [`${HEAD}inputs:\n  a: 1\n`.replaceAll(/^(?=.)/gm, '  '), { a: 1 }, []],
   'markers of a document': [`---\n${HEAD}...\n`, {}, []],
@@ -57,7 +59,12 @@ test.each(Object.entries(FILES))('the block fits a file with %s', (_name, [conte
   paste(content);
   const added = { ...inputs, elsewhere: 'nothing, says Anna' };
   const read = readMigration(file);
-  expect([read.from, read.escrow, read.inputs, read.trust]).toEqual(['old', undefined, added, [...trust, NEW_TRUST]]);
+  expect([read.from, read.escrow, read.inputs, read.decisions]).toEqual([
+    'old',
+    undefined,
+    added,
+    [...trust, NEW_TRUST],
+  ]);
 
   writeFileSync(file, readFileSync(file, 'utf8').replaceAll(/# (?=escrow: spare|allow_lost)/g, ''));
   expect(readMigration(file)).toMatchObject({ escrow: 'spare', inputs: { ...added, allow_lost: 'wrap' } });
@@ -88,6 +95,14 @@ test('a wider consent leaves the present one in force', () => {
   const { lines } = paste(`${HEAD}inputs:\n  allow_lost: unwrap\n`, ADDITIONS.slice(2, 3));
   expect(lines).toEqual(['  # allow_lost: "wrap"   # in place of the allow_lost above']);
   expect(readMigration(file).inputs).toEqual({ allow_lost: 'unwrap' });
+});
+
+test('a choice that somebody has pasted is not offered again, and a new statement replaces the old one', () => {
+  paste(HEAD);
+  expect(editOf(file, ADDITIONS.slice(4))).toBeUndefined();
+  const again = { ...ADDITIONS[3], value: '"it is still unused, says Bert"', replaces: true } as Addition;
+  paste(readFileSync(file, 'utf8'), [again]);
+  expect(readMigration(file).decisions).toEqual([{ keys: NAMES, 'trust-statement': 'it is still unused, says Bert' }]);
 });
 
 test('a file that is no longer YAML gets no block', () => {

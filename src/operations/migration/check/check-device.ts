@@ -35,13 +35,14 @@ import { compactLocator, onlyCopy } from '../../../primitives/keys/compact-recor
 import { FINGERPRINT_METHODS } from '../../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, shownName } from '../../../primitives/keys/key-record.ts';
 import { metaTargetOf, UNUSED_META_OBJECT } from '../../../primitives/keys/meta-object.ts';
+import { acceptedLosses } from '../../../records/decisions/decisions.ts';
 import { renameNotes } from '../../../records/identity/rename-notes.ts';
 import { contentOfKey } from '../../../records/ledger/content-seals.ts';
-import type { Consent } from '../../../records/ledger/current-migration.ts';
-import { Decisions, type Subject } from '../../../records/ledger/decisions.ts';
-import { viewOf } from '../../../records/ledger/entry.ts';
+import type { Choices, Consent } from '../../../records/ledger/current-migration.ts';
+import { type Justification, viewOf } from '../../../records/ledger/entry.ts';
 import { FINDINGS } from '../../../records/ledger/findings.ts';
 import { keepFoundCopies } from '../../../records/ledger/found-copies.ts';
+import { LeaveBindings, type Subject } from '../../../records/ledger/leave-bindings.ts';
 import type { LeaveList } from '../../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../../records/ledger/ledger.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
@@ -51,6 +52,7 @@ import { listedRecord } from '../../../records/plans/digest.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { withRetry } from '../../../workflows/calls/retry.ts';
 import { type CallClock, systemClock } from '../../../workflows/clock.ts';
+import { requireDecisions } from '../decision-mistakes.ts';
 
 export interface CheckOptions {
   readonly old: BoundDevice;
@@ -66,6 +68,8 @@ export interface CheckOptions {
   readonly leave: LeaveList | null;
   /** The state directory, which remembers the content that each decision is about. */
   readonly home: string;
+  /** Those of the migration of the old device, if it has one. */
+  readonly choices?: Choices | undefined;
   readonly consent?: Consent;
   /** The label or id of the objects whose needs and proofs are kept. */
   readonly explain?: string | undefined;
@@ -84,14 +88,16 @@ export interface CheckedDevice {
 }
 
 /** Rejects if a device cannot be used. A single key that cannot be read gets the finding `unreadable`. */
-export async function checkDevice(options: CheckOptions): Promise<CheckedDevice> {
+export async function checkDevice(
+  options: CheckOptions,
+): Promise<CheckedDevice & { readonly trustNotes: readonly string[] }> {
   const { old, others, ledger, onProgress, clock = systemClock() } = options;
   const at = clock.now();
   const { serial } = old.description;
   // A folder knows fingerprints with one salt only. The salt of the last check shows whether a decision still fits.
   const fixed = [old, ...others].flatMap(({ description }) => description.salt ?? [])[0];
   const salt = fixed ?? ledger.checks.get(serial)?.by.salt ?? randomBytes(16).toString('hex');
-  const decisions = await Decisions.open(options.home, old, options.leave, salt);
+  const decisions = await LeaveBindings.open(options.home, old, options.leave, salt);
   const check = new Check(options, salt, clock, decisions);
   const edition = ledger.editionOf(serial);
   await keepFoundCopies(options.home, ledger, serial);
@@ -107,14 +113,16 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
   await withRetry(clock, () => followRenamedKeys({ ledger, old, keys, hasPublicKeys: false, others, salt }));
   // The results have the names that this check finds for the copies, so those names come before it.
   const [naming, { position }] = [ledger.positions.next(), ledger.positions.next()];
-  const statements = [options.consent ?? {}, ...ledger.choicesOf(serial)].map(({ statement }) => statement);
-  await ledger.bindStatements(options.home, { serial, keys }, statements);
   await decisions.addFormerDevices(ledger.names.serialsOf(serial).slice(1));
   const listOf = ({ device }: BoundDevice, listSalt = decisions.salt): Promise<readonly OtherObject[] | undefined> =>
     withRetry(clock, async () => await device.otherObjects?.(saltBytes(listSalt)));
   for (const other of decisions.otherSalts) decisions.noteObjects(other, (await listOf(old, other)) ?? []);
   const listed = await listOf(old);
   const all = listed ?? [];
+  const device = { name: old.settings.name, serial, keys, otherObjects: async () => all };
+  const trustNotes = options.choices === undefined ? [] : await requireDecisions(options.choices, device, ledger);
+  const statements = [options.consent ?? {}, ...ledger.choicesOf(serial)].map(({ statement }) => statement);
+  await ledger.bindStatements(options.home, device, statements);
   const certificates = new ObjectsOfKeys(all);
   // A certificate goes with its key even if a row names it. Such a row is no typing mistake, so it counts as used.
   for (const object of all) if (object.owners.length > 0) options.leave?.find(object);
@@ -210,7 +218,7 @@ export async function checkDevice(options: CheckOptions): Promise<CheckedDevice>
     edition,
     grounds,
   } as const;
-  return { head, objects, explained: check.explained };
+  return { head, objects, explained: check.explained, trustNotes };
 }
 
 /** Takes each value out of the list, so that its memory is free as soon as it has been used. */
@@ -231,8 +239,8 @@ function straysWithoutCopy(all: readonly OtherObject[], checked: readonly Checke
   const strays = all.filter(isStray);
   const staying = new Set<string>();
   for (const object of strays.length === 0 ? [] : checked) {
-    const { finding, copy, decision } = object.result;
-    const stays = decision !== undefined || (FINDINGS[finding].hasSuccessor && !copy);
+    const { finding, copy, decision, discard } = object.result;
+    const stays = decision !== undefined || ((discard !== undefined || FINDINGS[finding].hasSuccessor) && !copy);
     if ('key' in object && stays) staying.add(fullName(object.key.locator));
   }
   return strays.filter(({ bonds }) => bonds?.every((bond) => staying.has(fullName(bond))));
@@ -321,11 +329,11 @@ class Check {
   readonly #options: CheckOptions;
   readonly #salt: string;
   readonly #clock: CallClock;
-  readonly #decisions: Decisions;
+  readonly #decisions: LeaveBindings;
   readonly #gate: Gate;
   readonly #gateWithSpares: Gate;
 
-  constructor(options: CheckOptions, salt: string, clock: CallClock, decisions: Decisions) {
+  constructor(options: CheckOptions, salt: string, clock: CallClock, decisions: LeaveBindings) {
     const { old, others, spares, escrows, readers, ledger, openFolders } = options;
     const gateOver = (devices: readonly BoundDevice[]): Gate =>
       new Gate({
@@ -368,10 +376,6 @@ class Check {
   }
 
   async judgeKey(record: KeyRecord, certificates: readonly string[]): Promise<CheckResult> {
-    const result = await this.#ask(record).catch((error: unknown): CheckResult => {
-      if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
-      return { finding: 'unreadable', reason: error.message.replace(/\.$/, '') };
-    });
     const { old: holder, ledger } = this.#options;
     const { earlier, isEarlierAboutOther } = earlierDecision(ledger, record, this.#salt);
     const firstName = ledger.names.firstName(record.locator);
@@ -384,14 +388,16 @@ class Check {
       isSwitchedOff: ledger.whereabouts.findOrNamesake(record)?.isSwitchedOff === true,
     };
     const contents = (salt: string) => [contentOfKey(key, salt)];
+    const given = await this.#decisionAbout({ object: namedKey(record), earlier, isEarlierAboutOther, contents });
+    const isDestroy = typeof given === 'object' && 'isDestroy' in given && given.isDestroy;
+    const discard = isDestroy ? { by: given.by, reason: given.reason } : undefined;
+    const result = await this.#ask(record, discard).catch((error: unknown): CheckResult => {
+      if (!(error instanceof KeyferryError) || error.scope === 'run') throw error;
+      return { finding: 'unreadable', reason: error.message.replace(/\.$/, '') };
+    });
     const mayBe = ledger.names.hintedName(record.locator);
     const found = mayBe === undefined ? result : { ...result, copy: undefined, mayBe: { ...mayBe, fingerprint: null } };
-    const decided = await this.#decided(found, {
-      object: namedKey(record),
-      earlier,
-      isEarlierAboutOther,
-      contents,
-    });
+    const decided = discard === undefined ? this.#decided(found, given) : { ...found, discard };
     return { ...decided, ...removedStatementOf(ledger, record) };
   }
 
@@ -415,8 +421,8 @@ class Check {
         return { finding: 'unreadable', reason: `keyferry could not list ${object.name}` };
       if (object.kind === 'hidden') return { finding: 'hidden', reason: `the login cannot see ${object.name}` };
       if (loss !== undefined && holder === undefined) {
-        const consents = [consent, ...ledger.consentsOf(old.description.serial)];
-        return consents.some(({ allowedLosses }) => allowedLosses?.includes(loss))
+        const written = ledger.consentsOf(old.description.serial).flatMap((choices) => acceptedLosses(choices, object));
+        return [...(consent.allowedLosses ?? []), ...written].includes(loss)
           ? { finding: 'same', reason: `the copy lacks this mark, as allow_lost permits` }
           : { finding: 'lost-use', reason: 'no other device has this mark; set it there', lost: [loss] };
       }
@@ -443,7 +449,8 @@ class Check {
     const other = isPublicObject(object) ? object : { ...object, digest: null };
     const contents = (salt: string) =>
       asKey === undefined ? this.#decisions.contentsOf(listed, salt) : [contentOfKey(asKey, salt)];
-    return this.keepIfNamed(listed, { other, result: await this.#decided(result, { object, earlier, contents }) });
+    const given = await this.#decisionAbout({ object, earlier, contents });
+    return this.keepIfNamed(listed, { other, result: this.#decided(result, given) });
   }
 
   keepIfNamed(listed: object, checked: CheckedObject): CheckedObject {
@@ -451,9 +458,9 @@ class Check {
     return checked;
   }
 
-  async #ask(record: KeyRecord): Promise<CheckResult> {
+  async #ask(record: KeyRecord, discard: Justification | undefined): Promise<CheckResult> {
     if (record.isUnclear) return { finding: 'unreadable', reason: record.reason ?? 'the device cannot read it' };
-    const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record));
+    const verdict = await this.#withSpares(record, await this.#verdictOf(this.#gate, record, discard));
     const { finding, lost, lacks, unshared, file, changed, cause, answers, isBlocked } = verdict;
     if (this.named.has(record)) this.#answers.set(record, answers);
     const isMeta = finding === 'only-here' && metaTargetOf(record.locator) !== undefined;
@@ -473,7 +480,7 @@ class Check {
     if (answers.applications?.state === 'open' && finding === 'in-use')
       return { ...result, needsNewStatement: answers.applications.needsNewStatement };
     if (isBlocked) return file === undefined ? result : { ...result, file };
-    this.counter.add(answers);
+    this.counter.add(answers, finding === 'discarded');
     for (const warning of warningsIn(verdict)) this.warnings.add(warning);
     const [statement, trustStatement] = [statementBehind(answers['unlisted-data']), statementBehind(answers.trust)];
     if (answers.trust?.state === 'met' && trustStatement === undefined) this.recertified.push(shownName(record));
@@ -483,9 +490,9 @@ class Check {
     return isFed ? { ...stated, hasEncryptingPublicKey: true } : stated;
   }
 
-  #verdictOf(gate: Gate, record: KeyRecord): Promise<Verdict> {
+  #verdictOf(gate: Gate, record: KeyRecord, discard?: Justification): Promise<Verdict> {
     const { old, consent } = this.#options;
-    const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true } as const;
+    const question = { ...consent, device: old.role, record, loss: 'device', isClaimed: true, discard } as const;
     return withRetry(this.#clock, () => (this.named.has(record) ? gate.explain(question) : gate.judge(question)));
   }
 
@@ -504,8 +511,12 @@ class Check {
   }
 
   /** A row is bound also to an object that needs no decision now, because the object may need one after a change. */
-  async #decided(result: CheckResult, subject: Subject): Promise<CheckResult> {
-    const decision = await withRetry(this.#clock, () => this.#decisions.about(subject));
+  #decisionAbout(subject: Subject): ReturnType<LeaveBindings['about']> {
+    return withRetry(this.#clock, () => this.#decisions.about(subject));
+  }
+
+  /** keyferry destroys only keys, so another object with the disposition `destroy` is left behind. */
+  #decided(result: CheckResult, decision: Awaited<ReturnType<LeaveBindings['about']>>): CheckResult {
     if (decision === undefined || FINDINGS[result.finding].mayGo) return result;
     if (decision === 'changed')
       return { ...result, reason: `${result.reason}; it has changed since the decision`, isChanged: true };
@@ -514,6 +525,9 @@ class Check {
       return { ...result, reason: `${result.reason}; ${decision.refusal}` };
     }
     this.counter.addDecision(decision);
-    return { ...result, decision };
+    const { by, reason, isDestroy } = decision;
+    if (isDestroy)
+      this.warnings.add('keyferry destroys only keys, so other objects with the disposition destroy are left behind');
+    return { ...result, decision: { by, reason } };
   }
 }

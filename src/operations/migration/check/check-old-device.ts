@@ -3,9 +3,8 @@
 import type { BoundDevice } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
 import { holdersOfImports } from '../../../gate/assessment/recorded.ts';
-import { readMigration, refuseTrustInput } from '../../../playbook/migration-file.ts';
+import { refuseTrustInput } from '../../../playbook/migration-file.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { orError } from '../../../primitives/errors/or-error.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../../primitives/keys/allowed-losses.ts';
 import { requireKnownHash } from '../../../primitives/keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../../../primitives/keys/key-record.ts';
@@ -34,7 +33,6 @@ import type { ObstacleOf } from '../obstacles.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from './check-device.ts';
 import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from './check-report.ts';
 import { forgottenRetirementNotes, forgottenUsesNotes, wayBackNotes, weakSuccessorNotes } from './switch-off-notes.ts';
-import { unmatchedTrustNotes } from './unmatched-trust.ts';
 import { withObstacles } from './with-obstacles.ts';
 
 export interface CheckResult {
@@ -79,7 +77,9 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     throw new KeyferryError('usage', 'Without --journal, keyferry knows no other computer; nothing was done.');
   const migration = ledger.migrations.find(({ from, choices }) => from === names.old && choices !== undefined);
   const list = options.leave ?? migration?.choices?.leave;
-  const leave = list === undefined ? null : readLeaveList(list, ledger.names);
+  const { decisions } = migration?.choices ?? {};
+  const listed = list === undefined ? null : readLeaveList(list, ledger.names);
+  const leave = decisions?.hasDispositions ? decisions.addTo(listed ?? new LeaveList([])) : listed;
   const allowed = migration?.choices?.allowedLosses ?? lossesIn(options.input.allow_lost);
   const acceptedLosses = { device: names.old, names: [...allowed, ...lossesIn(options.input.allow_lost)] };
   const open = await deviceOpener(caller, { options, acceptedLosses, order: Object.keys(file.devices) });
@@ -110,6 +110,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       fileStates,
       ledger,
       leave: leave ?? (isWithdrawn ? new LeaveList([]) : null),
+      choices: migration?.choices,
       home: options.home,
       consent: consentIn(options.input),
       explain: options.explain,
@@ -127,7 +128,8 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     });
     if (migration !== undefined) refuseEmptyStandIn(own, ledger.formerSerials(old, others), ledger);
     const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
-    const hasLeaveOfMigration = list !== undefined && options.leave === undefined;
+    const hasLeaveOfMigration =
+      (list !== undefined && options.leave === undefined) || decisions?.hasDispositions === true;
     const head = hasLeaveOfMigration ? { ...checked.head, hasLeaveOfMigration } : checked.head;
     // This check would replace the record that it does not understand, or a check that has understood it.
     const keys = checked.objects.flatMap((object) => ('key' in object ? object.key : []));
@@ -151,7 +153,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
           ...workingAgainNotes(checked, ledger),
           ...wayBackNotes(checked, ledger),
           ...(canSwitchOffKeys(old.settings) ? forgottenRetirementNotes(checked, ledger) : []),
-          ...(migration === undefined ? [] : trustNotes(migration.file, checked, ledger)),
+          ...judged.trustNotes,
           ...forgottenUsesNotes(checked, ledger),
           ...weakSuccessorNotes(checked, ledger),
         ],
@@ -195,13 +197,6 @@ function refuseEmptyStandIn(checked: CheckedDevice, formerSerials: readonly stri
     device: name,
     hint: `Correct the token or slot of ${name} in the devices file. If you mean the empty device, give it another name.`,
   });
-}
-
-function trustNotes(file: string, { head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
-  const migration = orError(() => readMigration(file));
-  if (migration instanceof KeyferryError) return [];
-  const keys = objects.flatMap((object) => ('key' in object ? object.key : []));
-  return unmatchedTrustNotes(migration, { serial: head.device.serial, keys }, ledger);
 }
 
 async function explainedIn(

@@ -9,7 +9,7 @@ import { labelText, shownLabel, shownName } from '../../../primitives/keys/key-r
 import { shownObject } from '../../../primitives/keys/other-object.ts';
 import { explainedLosses } from '../../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../../primitives/lists-by-key.ts';
-import type { Decision } from '../../../records/ledger/entry.ts';
+import type { Justification } from '../../../records/ledger/entry.ts';
 import { FINDINGS, type Finding, isCleared } from '../../../records/ledger/findings.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { type CheckResult, type ListedObject, notesOf, type RecordHead } from '../../../records/ledger/records.ts';
@@ -22,7 +22,7 @@ export interface CheckRow extends Pick<CheckResult, 'finding' | 'reason' | 'stat
   readonly id: string;
   /** For example `aes-256` or `certificate`. */
   readonly kind: string;
-  readonly decision: Decision | null;
+  readonly decision: Justification | null;
   /** True if the object has another way, or is left behind by a decision. */
   readonly mayGo: boolean;
   /** True if a decision names the object, but the object has changed since. */
@@ -76,7 +76,7 @@ export function lostUsesOf(
   const line =
     migration === undefined
       ? `pass this to check and to the retirement: -i ${quoted(`allow_lost=${allowLost}`)}`
-      : `write this under inputs in ${migration}: allow_lost: ${JSON.stringify(allowLost)}`;
+      : `give these keys this decision in ${migration}: allow-lost: ${JSON.stringify([...lost].join(','))}`;
   const sharing =
     usersIn([...lost]).length === 0
       ? ''
@@ -151,8 +151,8 @@ function changedNotes(objects: readonly CheckRow[]): readonly string[] {
   const labels = changed.map(({ label, name }) => name ?? label);
   const [has, it] = changed.length === 1 ? ['has', 'it'] : ['have', 'them'];
   const note =
-    `${keys(changed.length, 'object')} (${firstNames(labels, 3)}) ${has} changed since the decision to leave ${it} behind. ` +
-    'To decide again, write a new reason into the row of the list for leave, and check with that list. To move an object instead, remove its row.';
+    `${keys(changed.length, 'object')} (${firstNames(labels, 3)}) ${has} changed since the decision about ${it}. ` +
+    'To decide again, write a new reason, and check again. To move an object instead, remove that decision.';
   return changed.length === 0 ? [] : [note];
 }
 

@@ -43,6 +43,7 @@ import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { recordWorking, workingAgainNote, worksAgain } from '../../../records/ledger/working-again.ts';
 import { hasCause } from '../../../records/plans/causes.ts';
 import { listedRecord } from '../../../records/plans/digest.ts';
+import { namedKey } from '../../../records/plans/key-list.ts';
 import type { PlanItem } from '../../../records/plans/model.ts';
 import type { Caller, SessionOptions } from '../../caller.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
@@ -123,6 +124,7 @@ export async function surveyDevice(
       });
       await caller.notice(workingAgainNote(name, working));
     }
+    ledger.noteName({ name, serial: source.description.serial });
     const refused = new Map(keys.flatMap((key) => refusalOf(key, routes, ledger)));
     const certificates = await certificatesOf(source, keys, adapter);
     const destinations: Destination[] = [];
@@ -167,6 +169,9 @@ function refusalOf(
 ): readonly (readonly [KeyRecord, Refusal])[] {
   const arrival = key.exportable ? ledger.whereabouts.find(key)?.arrival : undefined;
   if (!key.exportable || (arrival !== undefined && arrival.kind !== 'successor')) return [];
+  const hasCopy = (): boolean => [...routes.values()].some(({ planned }) => planned.of(key)?.route === 'nothing');
+  if (key.class !== 'public' && ledger.decidedFor('disposition', namedKey(key)) === 'replace' && !hasCopy())
+    return [[key, { reason: 'its disposition is replace', needsConsent: false, isChosen: true }]];
   const refusals = [...routes].map(([{ description }, { planned }]) => {
     const { route, reason = '', refused } = planned.of(key) ?? {};
     // Once the successor exists, a plan may stop at its name, and no longer try the kind of the key.

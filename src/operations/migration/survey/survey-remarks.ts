@@ -1,7 +1,7 @@
 /** Surveys a device for people, and also names double labels, other objects, and keys that a list lacks. */
 
 import { basename } from 'node:path';
-import { rowFinder } from '../../../plan/selection/listed-keys.ts';
+import { readDecisions, rowFinder } from '../../../plan/selection/listed-keys.ts';
 import { readKeyList } from '../../../plan/selection/read-key-list.ts';
 import { readMigration } from '../../../playbook/migration-file.ts';
 import { quantity } from '../../../primitives/encoding/quantities.ts';
@@ -9,7 +9,6 @@ import { namesAndMore } from '../../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { type KeyRecord, shownLabel, shownName } from '../../../primitives/keys/key-record.ts';
 import { countsAsKey } from '../../../primitives/keys/key-total.ts';
-import { readLeaveList } from '../../../records/ledger/leave-list.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { type Caller, type SessionOptions, withDevicePool } from '../../caller.ts';
 import { byName } from './survey.ts';
@@ -63,8 +62,9 @@ async function unlistedKeys(
 ): Promise<readonly string[]> {
   const migration = file === undefined ? undefined : readMigration(file);
   if (migration?.from !== device || migration.keys === undefined) return [];
-  const rowOf = rowFinder(await readKeyList(migration.keys, { sheet: migration.sheet }), history);
-  const leave = migration.leave === undefined ? null : readLeaveList(migration.leave, history);
+  const list = await readKeyList(migration.keys, { sheet: migration.sheet });
+  const rowOf = rowFinder(list, history);
+  const { leave } = readDecisions(migration, list, history, rowOf);
   const names = keys.filter((key) => rowOf(namedKey(key)) === undefined && !leave?.find(namedKey(key))).map(shownName);
   if (names.length === 0) return [];
   return [

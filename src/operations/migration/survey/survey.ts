@@ -31,6 +31,8 @@ export interface Refusal {
   readonly reason: string;
   /** False if the key has its successor already, or if the destination itself says that it needs one. */
   readonly needsConsent: boolean;
+  /** True if the key could move, and has the disposition `replace`. */
+  readonly isChosen?: true;
   /** Set if a destination can generate a successor, at least with further inputs. of-other-type: only as AES-256. */
   readonly successor?: 'possible' | 'of-other-type' | undefined;
 }
@@ -110,8 +112,8 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
       ...own.flatMap((pem) => certificateConcerns(pem, now)),
     ];
     if (record.class === 'public') return { record, ...publicKey(pairs.has(record.id)), concerns };
-    const found = request.destinations.flatMap(({ planned }) => planned.of(record) ?? []);
     const refusal = request.refusals?.get(record);
+    const found = refusal?.isChosen ? [] : request.destinations.flatMap(({ planned }) => planned.of(record) ?? []);
     // The JSON document has the fields of the choice, and these two only serve to make it.
     const {
       needsName: _name,
@@ -121,7 +123,7 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
     knownFromRuns(record, request) ??
     existingSuccessor(record, request) ??
     found.find(({ route }) => route !== 'decide') ??
-    withoutPlaybook(record, request) ??
+    (refusal?.isChosen ? undefined : withoutPlaybook(record, request)) ??
     found.find(({ by, needsName }) => by !== undefined || needsName) ??
     (record.exportable && refusal === undefined ? found[0] : undefined) ??
     withSuccessor(record, replacement(record, whyItStays(record, request, found), own.length), request);
@@ -170,10 +172,10 @@ function withoutPlaybook(record: KeyRecord, { destinations }: SurveyRequest): Ch
 const isUnknown = ({ isUnclear, type, algorithm }: KeyRecord): boolean =>
   isUnclear === true || (type === 'other' && algorithm === undefined);
 
-function whyItStays(record: KeyRecord, { destinations }: SurveyRequest, found: readonly Choice[]): string {
+function whyItStays(record: KeyRecord, { destinations, refusals }: SurveyRequest, found: readonly Choice[]): string {
   if (!record.exportable && record.reason !== null) return record.reason;
   const names = destinations.map(({ name }) => name).join(' or ');
-  return found[0]?.reason ?? `no playbook moves a key of this kind to ${names}`;
+  return found[0]?.reason ?? refusals?.get(record)?.reason ?? `no playbook moves a key of this kind to ${names}`;
 }
 
 /** Says what people must do if a new key replaces this one. This depends on the permitted uses of the old key. */

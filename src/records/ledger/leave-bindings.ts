@@ -1,9 +1,10 @@
 /**
- * Binds each row of the list `leave` to the objects that the row named at its first check. If such an object changes,
- * or another object takes its name, the row no longer covers it, and somebody must edit the row. The state directory
- * remembers every row that has ever named an object of the device. So deleting the row, or using another list, does not
- * remove the binding. A row that another computer of the same database has bound is not bound again. If two computers
- * have bound it without knowing of each other, both bindings must fit, so the later one never undoes the earlier one.
+ * Binds each row of the list `leave`, and each disposition `leave` or `destroy`, to the objects that it named at its
+ * first check. If such an object changes, or another object takes its name, the row no longer covers it, and somebody
+ * must edit the row. The state directory remembers every row that has ever named an object of the device. So deleting
+ * the row, or using another list, does not remove the binding. A row that another computer of the same database has
+ * bound is not bound again. If two computers have bound it without knowing of each other, both bindings must fit, so
+ * the later one never undoes the earlier one.
  */
 
 import { createHash } from 'node:crypto';
@@ -12,7 +13,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import { type Content, contentsOfObject, type Seal } from './content-seals.ts';
-import type { Decision } from './entry.ts';
+import type { Justification } from './entry.ts';
 import { formsOfObject, type LeaveList, type NamedObject, type NamingRow } from './leave-list.ts';
 import { typesOf } from './leave-types.ts';
 import { ledgerPath, valuesIn, writeLines } from './records.ts';
@@ -26,10 +27,15 @@ interface Binding extends Seal {
   readonly object: string;
 }
 
+export interface GivenUp extends Justification {
+  /** False if the object stays on the old device. */
+  readonly isDestroy: boolean;
+}
+
 export interface Subject {
   readonly object: NamedObject;
   /** The decision that the last check has recorded under the name of the object. */
-  readonly earlier: Decision | undefined;
+  readonly earlier: Justification | undefined;
   /** True if the record of the last check shows that `earlier` is about other material. */
   readonly isEarlierAboutOther?: boolean;
   /** Is called only if a decision names the object. A decision must cover all of the contents. */
@@ -61,7 +67,7 @@ interface BindingFile {
 
 const nameOfObject = ({ kind, id, label }: OtherObject): string => `${kind}/${id}/${label}`;
 
-export class Decisions {
+export class LeaveBindings {
   readonly #home: string;
   readonly #path: string;
   readonly #leave: LeaveList | null;
@@ -90,10 +96,10 @@ export class Decisions {
    * Without a list, the decisions of the last check count. The first seals get `salt`, which is that of the check, so
    * that no key is used twice. Rejects with `journal-damaged` or `journal-newer`.
    */
-  static async open(home: string, old: BoundDevice, leave: LeaveList | null, salt: string): Promise<Decisions> {
+  static async open(home: string, old: BoundDevice, leave: LeaveList | null, salt: string): Promise<LeaveBindings> {
     const path = ledgerPath(home, 'decisions', subjectOf(old));
     const files = await Promise.all((await versionsOf(home, path)).map(readBindings));
-    return new Decisions({ home, path }, leave, salt, files);
+    return new LeaveBindings({ home, path }, leave, salt, files);
   }
 
   /** The bindings follow the keys of a device that was restored under another serial number. */
@@ -119,10 +125,10 @@ export class Decisions {
   }
 
   /**
-   * Returns the decision that covers the object. Returns `changed` if rows name the object but are bound to other
-   * content, and undefined if no row names it. A row that fits several objects gives only its refusal.
+   * Returns the decision that covers the object, and prefers `leave`. Returns `changed` if rows name the object but
+   * are bound to other content, and undefined if no row names it. A row that fits several objects gives a refusal.
    */
-  async about(subject: Subject): Promise<Decision | { readonly refusal: string } | 'changed' | undefined> {
+  async about(subject: Subject): Promise<GivenUp | { readonly refusal: string } | 'changed' | undefined> {
     const { object, earlier, isEarlierAboutOther = false } = subject;
     const all = this.#leave?.rowsFor(object) ?? (earlier === undefined ? [] : rowsBehind(earlier, object));
     const rows = all.filter(({ refusal }) => refusal === undefined);
@@ -131,7 +137,7 @@ export class Decisions {
     const contentsWith = (salt: string) => (salt === this.salt ? contents : subject.contents(salt));
     const isBound = (name: string): boolean => this.#files.some((file) => file.rows.has(name));
     const isBoundElsewhere = this.#leave === null && rows.map(rowName).some(isBound);
-    let decision: Decision | undefined;
+    let decision: GivenUp | undefined;
     for (const row of rows) {
       // A row that gains or loses its type is no new decision. Versions up to 0.5.0 have bound every row without one.
       const spellings = [row.type, undefined, ...typesOf(object)].map((type) => rowName({ ...row, type }));
@@ -146,7 +152,8 @@ export class Decisions {
       } else
         for (const content of contents)
           this.#added.push({ row: rowName(row), object: digestOf(content.name), ...(await content.seal()) });
-      decision ??= { by: row.by, reason: row.reason };
+      if (decision?.isDestroy !== false)
+        decision = { by: row.by, reason: row.reason, isDestroy: row.isDestroy === true };
     }
     return decision ?? 'changed';
   }
@@ -198,7 +205,7 @@ async function readBindings(path: string): Promise<BindingFile> {
  * Rebuilds the rows of the list for `leave` from a decision that a check has recorded. The record does not say by which
  * name the row referred to the object, so the result has one row for each possible name and type.
  */
-function rowsBehind({ by, reason }: Decision, object: NamedObject): readonly NamingRow[] {
+function rowsBehind({ by, reason }: Justification, object: NamedObject): readonly NamingRow[] {
   const ids = [...new Set(['', object.id])];
   const names = formsOfObject(object).flatMap((form) => ids.map((id) => ({ form, id })));
   return [undefined, ...typesOf(object)].flatMap((type) => names.map((name) => ({ by, reason, type, ...name })));

@@ -1,0 +1,127 @@
+/** Compares the decisions of a migration with the objects of its old device, before any of them counts. */
+import { hasVoidTrust } from '../../gate/assessment/recorded.ts';
+import { firstNames } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { isStatementKind } from '../../primitives/keys/decision-kinds.ts';
+import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
+import { suggestion } from '../../primitives/schema/nearest.ts';
+import type { Decisions, Selection } from '../../records/decisions/decisions.ts';
+import type { Choices } from '../../records/ledger/current-migration.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
+import type { Decision } from '../../records/plans/decision.ts';
+import { type NamedObject, namedKey } from '../../records/plans/key-list.ts';
+
+/** Thousands of keys with one mistake have one cause, which the first ones show. */
+const MAX_NAMED = 10;
+
+interface OldDevice {
+  readonly name: string;
+  readonly serial: string;
+  readonly keys: readonly KeyRecord[];
+  /** Is called only if an entry selects no key. */
+  otherObjects(): Promise<readonly Omit<NamedObject, 'class'>[]>;
+}
+
+/**
+ * Rejects with `input-invalid` if two decisions contradict each other, or if an entry has never selected anything.
+ * Returns a note about the names under `trust` that match no key.
+ */
+export async function requireDecisions(
+  choices: Pick<Choices, 'decisions' | 'waves' | 'owners' | 'whyUnlisted'>,
+  old: OldDevice,
+  ledger: Ledger,
+): Promise<readonly string[]> {
+  const idle = await idleSelections(choices.decisions, old, ledger);
+  const problems = [
+    ...idle.filter(({ isUnderTrust }) => !isUnderTrust).map((each) => whyIdle(each, choices, old)),
+    ...contradictions(choices.decisions, old.keys, ledger),
+    ...unlistedToDestroy(choices, old.keys),
+  ];
+  if (problems.length > 0) {
+    const more = problems.length > MAX_NAMED ? [`and ${problems.length - MAX_NAMED} more`] : [];
+    const lines = ['The decisions have mistakes; no run was started.', ...problems.slice(0, MAX_NAMED), ...more];
+    throw new KeyferryError('input-invalid', lines.join('\n  '), { hint: 'Correct them, then repeat the command.' });
+  }
+  const names = firstNames([...new Set(idle.flatMap(({ name }) => name ?? []))], MAX_NAMED);
+  return idle.slice(0, 1).map(({ place }) => {
+    const file = place.slice(0, place.lastIndexOf(':'));
+    return `No key on ${old.name} matches ${names} under "trust" in ${file}. Write the label or the id of the old key there.`;
+  });
+}
+
+async function idleSelections(decisions: Decisions, old: OldDevice, ledger: Ledger): Promise<readonly Selection[]> {
+  const idle = new Set(decisions.selections.filter((each) => !ledger.statements.hasRecorded(each)));
+  const note = (object: Parameters<Decisions['selectionsOf']>[0]): void => {
+    for (const selection of idle.size === 0 ? [] : decisions.selectionsOf(object)) idle.delete(selection);
+  };
+  for (const key of idle.size === 0 ? [] : old.keys) note(namedKey(key));
+  // An entry stays in the file after its key is destroyed.
+  for (const key of idle.size === 0 ? [] : ledger.whereabouts.keys())
+    if (key.locator.serial === old.serial) note(namedKey(key));
+  for (const { serial, object } of ledger.objects.values()) if (serial === old.serial) note(object);
+  if ([...idle].some(({ isUnderTrust }) => !isUnderTrust)) for (const object of await old.otherObjects()) note(object);
+  return [...idle];
+}
+
+function whyIdle(
+  { place, name, group, entry }: Selection,
+  { waves, owners }: Pick<Choices, 'waves' | 'owners'>,
+  old: OldDevice,
+): string {
+  const near =
+    name === undefined
+      ? [suggestion(`${entry.wave ?? ''}`, waves), suggestion(entry.owner ?? '', owners)][Number('owner' in entry)]
+      : suggestion(name, old.keys.map(shownName));
+  const fact =
+    name === undefined ? `no row of the list of keys has the ${group}` : `${old.name} has no object named "${name}"`;
+  return `${place}: ${fact}${near === undefined ? '' : `; ${near}`}`;
+}
+
+/** `retire` takes only the keys of the list. */
+function unlistedToDestroy(
+  { decisions, whyUnlisted }: Pick<Choices, 'decisions' | 'whyUnlisted'>,
+  keys: readonly KeyRecord[],
+): readonly string[] {
+  return (decisions.hasDispositions ? keys : []).flatMap((key) => {
+    const name = namedKey(key);
+    const decision = decisions.of('disposition', name).find(({ value }) => value === 'destroy');
+    if (decision === undefined || key.class === 'public' || whyUnlisted(name) === null) return [];
+    return `${decision.place}: ${shownName(key)} has no row in the list of keys, so retire would never destroy it`;
+  });
+}
+
+/** Names each pair of places once, with its first key. */
+function contradictions(decisions: Decisions, keys: readonly KeyRecord[], ledger: Ledger): readonly string[] {
+  const problems = new Map<string, string>();
+  for (const key of keys) {
+    const all = key.class === 'public' ? [] : decisions.about(namedKey(key));
+    for (const [kind, own] of all.length < 2 ? [] : groupBy(all, (each) => each.kind)) {
+      const counting = isStatementKind(kind) ? own.filter((each) => ledger.statements.isAbout(each, key)) : own;
+      const [one] = counting;
+      const other = counting.find(({ value }) => value !== one?.value);
+      if (one === undefined || other === undefined || kind === 'allow-lost') continue;
+      if (kind === 'trust-statement' && mayDiffer(counting, decisions.selectionsOf(namedKey(key)), key, ledger))
+        continue;
+      const places = `${one.place} and ${other.place}`;
+      const problem = `${places} give ${shownName(key)} different values under ${kind}: "${one.value}" and "${other.value}"`;
+      if (!problems.has(`${places} ${kind}`)) problems.set(`${places} ${kind}`, problem);
+    }
+  }
+  return [...problems.values()];
+}
+
+/**
+ * A statement about trust can also fail because of the successor, which only the gate sees. Another one then takes its
+ * place. The list `trust` may always name a key several times.
+ */
+function mayDiffer(
+  all: readonly Decision[],
+  selections: readonly Selection[],
+  key: KeyRecord,
+  ledger: Ledger,
+): boolean {
+  const entries = selections.filter(({ isUnderTrust, entry }) => !isUnderTrust && 'trust-statement' in entry);
+  if (entries.length === 0 || hasVoidTrust(ledger, key)) return true;
+  return all.every((decision) => ledger.statements.isRecorded(decision, key));
+}

@@ -1,0 +1,111 @@
+/**
+ * Says which keys a statement covers: those that it selected when keyferry first recorded it. A statement with another
+ * text is a new one. One for a single name is bound by identity/row-statements.ts, and one for many keys by
+ * identity/first-reading.ts.
+ */
+import { type DecisionKind, isStatementKind } from '../../primitives/keys/decision-kinds.ts';
+import { type KeyRecord, labelHex } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
+import { type FirstReadings, recordFirstReading, type StatedKey } from '../identity/first-reading.ts';
+import type { Names } from '../identity/names.ts';
+import type { RowStatement, RowStatements } from '../identity/row-statements.ts';
+import type { Choices } from '../ledger/current-migration.ts';
+import type { KeyView } from '../ledger/entry.ts';
+import { type Decision, valueAmong } from '../plans/decision.ts';
+import { namedKey } from '../plans/key-list.ts';
+import type { Selection } from './decisions.ts';
+
+export type AskedKey = Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>;
+
+const asNamed = ({ name = '', value }: Decision): RowStatement => ({ name, text: value });
+
+/** The texts under which first readings are kept. That of the input `elsewhere` is the statement itself. */
+const readingOf = ({ kind, group, value }: Decision): string => `${kind} for the ${group}: ${value}`;
+const readingOfGroup = (group: string): string => `an entry for the ${group}`;
+const readingOfUnused = (text: string): string => `unused: ${text}`;
+
+interface Records {
+  readonly names: Names;
+  readonly firstReadings: FirstReadings;
+  readonly rowStatements: RowStatements;
+}
+
+export class Statements {
+  readonly #records: Records;
+
+  constructor(records: Records) {
+    this.#records = records;
+  }
+
+  /** True unless the input `elsewhere` with this text is older than the key. */
+  covers(statement: string, key: AskedKey): boolean {
+    return this.#records.firstReadings.covers(statement, statedKey(key), this.#records.names);
+  }
+
+  /** False if the decision was first recorded without this key. Ask only about a key that it selects. */
+  isAbout(decision: Decision, key: AskedKey): boolean {
+    if (decision.group !== undefined) return this.covers(readingOf(decision), key);
+    return this.#records.rowStatements.covers(asNamed(decision), statedKey(key));
+  }
+
+  isRecorded(decision: Decision, key: AskedKey): boolean {
+    if (decision.group !== undefined) return Number.isFinite(this.#records.firstReadings.timeOf(readingOf(decision)));
+    return this.#records.rowStatements.has(asNamed(decision), statedKey(key));
+  }
+
+  /** True if the wave or owner of an entry has had keys, whose rows people may have removed since. */
+  hasRecorded({ group }: Selection): boolean {
+    return group !== undefined && Number.isFinite(this.#records.firstReadings.timeOf(readingOfGroup(group)));
+  }
+
+  /** Returns the decisions about the key that count. Of the statements, those are the ones that cover it. */
+  counting(key: AskedKey, { decisions }: Choices, kind?: DecisionKind): readonly Decision[] {
+    const all = kind === undefined ? decisions.about(namedKey(key)) : decisions.of(kind, namedKey(key));
+    return all.length === 0 ? all : all.filter((each) => !isStatementKind(each.kind) || this.isAbout(each, key));
+  }
+
+  /** Returns the statement that a decision makes about this very key. */
+  ownOf(kind: 'elsewhere' | 'unused', key: AskedKey, choices: Choices): string | undefined {
+    return valueAmong(this.counting(key, choices, kind), kind);
+  }
+
+  /** Like `ownOf`, but the input for the whole migration counts too. */
+  of(kind: 'elsewhere' | 'unused', key: AskedKey, choices: Choices): string | undefined {
+    const general = kind === 'elsewhere' ? choices.statement : choices.unused;
+    const reading = kind === 'unused' && general !== undefined ? readingOfUnused(general) : general;
+    return this.ownOf(kind, key, choices) ?? (reading !== undefined && this.covers(reading, key) ? general : undefined);
+  }
+
+  /** Binds the statements that are new to the keys that a device has now. `general` are the inputs `elsewhere`. */
+  async bind(
+    home: string,
+    { serial, keys, rank }: { readonly serial: string; readonly keys: readonly KeyRecord[]; readonly rank: number },
+    general: readonly (string | undefined)[],
+    migrations: readonly Choices[],
+  ): Promise<void> {
+    const readings = new Map<string, KeyRecord[]>();
+    const named: (readonly [RowStatement, StatedKey])[] = [];
+    for (const { decisions } of migrations)
+      for (const key of keys) {
+        for (const { group } of decisions.selectionsOf(namedKey(key)))
+          if (group !== undefined) readings.set(readingOfGroup(group), []);
+        for (const decision of decisions.about(namedKey(key))) {
+          const { kind, group } = decision;
+          if (!isStatementKind(kind) || (kind === 'trust-statement' && key.class !== 'private')) continue;
+          if (group === undefined) named.push([asNamed(decision), statedKey(key)]);
+          else addTo(readings, readingOf(decision), key);
+        }
+      }
+    const unused = migrations.map((choices) => choices.unused && readingOfUnused(choices.unused));
+    const ofAll = [...general, ...unused].flatMap((statement) => (statement ? [[statement, keys] as const] : []));
+    for (const [statement, selected] of [...ofAll, ...readings])
+      await recordFirstReading(home, { serial, statement, rank }, selected);
+    await this.#records.rowStatements.bind(home, named, rank);
+  }
+}
+
+export function statedKey({ locator, kcv, versionOf, versions }: AskedKey): StatedKey {
+  if ((versionOf ?? versions) === undefined) return { locator, kcv, hasVersions: false };
+  const label = versionOf === undefined ? locator.label : labelHex(versionOf);
+  return { locator: { ...locator, id: '', label }, kcv: null, hasVersions: true };
+}

@@ -1,0 +1,109 @@
+/**
+ * A decision is the answer of a person about particular keys. records/decisions reads them from a migration.
+ * A plan keeps those of each key in the columns of its listing, so that approvers sign them, and runs follow them.
+ */
+
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
+import {
+  DECISION_KINDS,
+  type DecisionField,
+  type DecisionFields,
+  type DecisionKind,
+  decisionFieldOf,
+  givesUpKey,
+  KIND_NAMES,
+} from '../../primitives/keys/decision-kinds.ts';
+import { type KmsUsage, readKmsUsage } from '../../primitives/keys/kms-usage.ts';
+import type { Listing } from './key-list.ts';
+
+export interface Decision {
+  readonly kind: DecisionKind;
+  readonly value: string;
+  /** Only for the dispositions `leave` and `destroy`: who has decided that. */
+  readonly by?: string | undefined;
+  readonly reason?: string | undefined;
+  /** Where it is written, for example `keys.csv:12`. A plan does not keep that. */
+  readonly place?: string | undefined;
+  /** The label or id by which it selects its key. */
+  readonly name?: string | undefined;
+  /** Set in place of `name` if it selects all keys of a wave or an owner, for example `wave pilot`. */
+  readonly group?: string | undefined;
+}
+
+/** Returns the decisions in a row or an entry. A statement with a placeholder is none. */
+export function decisionsOf(fields: DecisionFields, origin: Partial<Decision> = {}): readonly Decision[] {
+  return KIND_NAMES.flatMap((kind) => {
+    const text = fields[kind];
+    const value = text ? DECISION_KINDS[kind].read(text) : undefined;
+    if (!value) return [];
+    if (kind !== 'disposition' || !givesUpKey(value)) return { kind, value, ...origin };
+    return { kind, value, by: fields['decided-by'], reason: fields['decision-reason'], ...origin };
+  });
+}
+
+export function fieldsIn({ columns = {} }: Listing): DecisionFields {
+  const fields: Partial<Record<DecisionField, string>> = {};
+  for (const title in columns) {
+    const field = decisionFieldOf(title);
+    if (field !== undefined) fields[field] ??= columns[title] ?? '';
+  }
+  return fields;
+}
+
+/** Returns the decisions about a key of a plan, or those in a row of a list. */
+export const decisionsIn = (listing: Listing): readonly Decision[] =>
+  listing.columns === undefined ? [] : decisionsOf(fieldsIn(listing));
+
+export const decidedIn = (listing: Listing, kind: DecisionKind): string | undefined =>
+  valueAmong(decisionsIn(listing), kind);
+
+export const listedHashIn = (listing: Listing): string | undefined => decidedIn(listing, 'hmac-hash');
+export const listedUsageIn = (listing: Listing): KmsUsage | undefined => readKmsUsage(decidedIn(listing, 'kms-usage'));
+
+/** The words of `allow-lost` add up. For another kind, different values are a mistake, and none of them counts. */
+export function valueAmong(decisions: readonly Decision[], kind: DecisionKind): string | undefined {
+  if (decisions.length === 0) return undefined;
+  const values = decisions.flatMap((each) => (each.kind === kind ? each.value : []));
+  if (kind === 'allow-lost') return [...new Set(values.flatMap(lossesIn))].join(',') || undefined;
+  return values.every((value) => value === values[0]) ? values[0] : undefined;
+}
+
+/** Returns the listing with these decisions in place of its own cells of these kinds. */
+export function withDecisions(
+  listing: Listing,
+  decisions: readonly Decision[],
+  kinds: readonly DecisionKind[],
+): Listing {
+  const own = decisionsIn(listing);
+  const changed = kinds.filter((kind) => valueAmong(own, kind) !== valueAmong(decisions, kind));
+  if (changed.length === 0) return listing;
+  const cells: Partial<Record<DecisionField, string | undefined>> = {};
+  for (const kind of changed) cells[kind] = valueAmong(decisions, kind);
+  if (changed.includes('disposition')) {
+    const { by, reason } = (cells.disposition && decisions.find(({ kind }) => kind === 'disposition')) || {};
+    Object.assign(cells, { 'decided-by': by, 'decision-reason': reason });
+  }
+  const kept = Object.entries(listing.columns ?? {}).filter(([title]) => !((decisionFieldOf(title) ?? '') in cells));
+  const added = Object.entries(cells).filter((cell): cell is [string, string] => cell[1] !== undefined);
+  return { ...listing, columns: Object.fromEntries([...kept, ...added]) };
+}
+
+type Inputs = Readonly<Record<string, unknown>>;
+
+/** Returns the inputs of a run as they count for one key. A decision about the key takes precedence. */
+export function inputsFor(inputs: Inputs, listing: Listing): Inputs {
+  let own = inputs;
+  for (const { kind, value } of decisionsIn(listing)) {
+    const name = kind === 'disposition' && value === 'destroy' ? 'without_successor' : DECISION_KINDS[kind].input;
+    if (name === undefined || !Object.hasOwn(inputs, name)) continue;
+    const words = kind === 'allow-lost' ? [...new Set([inputs[name], value].flatMap(lossesIn))].join(',') : value;
+    own = { ...own, [name]: kind === 'disposition' ? true : words };
+    // Somebody who names the subject of a key wants its CSR.
+    if (kind === 'subject' && inputs.without_csr === true) own = { ...own, without_csr: false };
+  }
+  return own;
+}
+
+/** Returns for example `destroy, decided by Security office: test keys from 2019`, or `allow-lost: sign`. */
+export const decisionInWords = ({ kind, value, by, reason }: Decision): string =>
+  by === undefined ? `${kind}: ${value}` : `${value}, decided by ${by}: ${reason}`;

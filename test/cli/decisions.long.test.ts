@@ -1,0 +1,364 @@
+/** A decision is about particular keys, whether it stands in a column or under `decisions`. */
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import type { CheckRow } from '../../src/operations/migration/check/check-report.ts';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
+import { pasted } from '../support/cli/pasted-block.ts';
+import { newPair, putPair } from '../support/migration/certified-keys.ts';
+import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration/migration-fixture.ts';
+import { atDay } from '../support/playbooks/playbook-fixture.ts';
+
+const SAID = 'nothing else, says Anna';
+const JUNK = 'decided-by: Security office, decision-reason: test keys from 2019';
+const entries = (...all: string[]) => `decisions:\n${all.map((entry) => `  - { ${entry} }\n`).join('')}`;
+const ROWS = 'label,wave,owner\nweb-0001,pilot,Web team\nweb-0002,1,Web team\npay-0001,1,Payments\n';
+
+function paste(fixture: MigrationFixture, { edit }: MigrationDocument, choose: (line: string) => string) {
+  if (edit === undefined) throw new Error('There is no block.');
+  const file = join(fixture.dir, 'migration.yaml');
+  writeFileSync(file, pasted(readFileSync(file, 'utf8'), { ...edit, lines: edit.lines.map(choose) }));
+}
+
+/** Maps the label of each object to its finding, while the old device is still needed. */
+async function findings(fixture: MigrationFixture) {
+  const { items } = await fixture.json<{ items: CheckRow[] }>(5, 'check', '--items');
+  return Object.fromEntries(items.map(({ label, finding, decision }) => [label, decision ? 'left' : finding]));
+}
+
+async function refusal(fixture: MigrationFixture, ...args: string[]) {
+  const { code, stderr } = await fixture.keyferry(...args);
+  expect(code).toBe(2);
+  return stderr.replaceAll(/\s+/g, ' ');
+}
+
+const replaced = preparedOnce(async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('web-', 2, { isExportable: false });
+  await fixture.fill('pay-', 1, { isExportable: false });
+  fixture.write('keys.csv', ROWS);
+  fixture.describe('keys: keys.csv');
+  await fixture.migrate(4);
+  return fixture;
+});
+
+describe('a statement', () => {
+  test.each([
+    ['keys: [web-0001]', ['web-0001']],
+    ['wave: PILOT', ['web-0001']],
+    ['wave: 1', ['pay-0001', 'web-0002']],
+    ['owner: "web  TEAM"', ['web-0001', 'web-0002']],
+    ['wave: 1, owner: Payments', ['pay-0001']],
+  ])('for %s releases only these keys', async (selector, released) => {
+    const fixture = await replaced();
+    fixture.describe(`keys: keys.csv\n${entries(`${selector}, elsewhere: "${SAID}"`)}`);
+    const all = Object.entries(await findings(fixture));
+    expect(all.flatMap(([label, finding]) => (finding === 'replaced' ? label : []))).toEqual(released);
+  });
+
+  test('is offered to each owner, and a placeholder of one team does not hold up another', async () => {
+    const fixture = await replaced();
+    const asked = await fixture.migrate(4);
+    expect(asked.edit?.lines.filter((line) => line.includes('keys:'))).toEqual([
+      '  - keys: [pay-0001]   # "Payments"',
+      '  - keys: [web-0001, web-0002]   # "Web team"',
+    ]);
+    let answers = 0;
+    paste(fixture, asked, (line) => {
+      const chosen = line.replace('# elsewhere', 'elsewhere');
+      return chosen.includes('NAME') && answers++ === 0 ? chosen.replace('NAME', 'Anna') : chosen;
+    });
+    const { openWork, edit } = await fixture.migrate(4);
+    expect(openWork?.find(({ what }) => what === 'data')).toMatchObject({
+      objects: ['web-0001', 'web-0002'],
+      text: expect.stringMatching(
+        /The text in migration.yaml:\d+ does not count, because it still has the placeholder/,
+      ),
+    });
+    expect(edit).toBeUndefined();
+  });
+
+  test('does not cover a key that joins its wave later, until somebody answers for that key', async () => {
+    const fixture = await replaced();
+    fixture.describe(`keys: keys.csv\n${entries(`wave: pilot, elsewhere: "${SAID}"`)}`);
+    await findings(fixture);
+    fixture.write('keys.csv', ROWS.replace('pay-0001,1', 'pay-0001,pilot'));
+    expect(await findings(fixture)).toMatchObject({ 'web-0001': 'replaced', 'pay-0001': 'open-data' });
+
+    const asked = await fixture.migrate(4, '--wave', 'pilot');
+    paste(fixture, asked, (line) => line.replace('# elsewhere', 'elsewhere').replace('NAME', 'Bert'));
+    await fixture.migrate(0, '--wave', 'pilot');
+
+    fixture.write('keys.csv', ROWS.replace('web-0001,pilot', 'web-0001,2'));
+    expect(await findings(fixture)).toMatchObject({ 'web-0001': 'open-data', 'pay-0001': 'replaced' });
+  });
+
+  test('lets step 3 destroy only its keys, and only while it still selects them', async () => {
+    const fixture = await replaced();
+    fixture.describe(`keys: keys.csv\n${entries(`owner: Web team, elsewhere: "${SAID}"`)}`);
+    for (const step of [1, 2]) await fixture.retire(4, step);
+    expect(waits(await fixture.retire(4, 3, '--skip-wait'))).toContain('signatures');
+    await fixture.sign();
+    fixture.write('keys.csv', ROWS.replace('web-0002,1,Web team', 'web-0002,1,Payments'));
+    await fixture.keyferry('retire', '--step', '3', '--skip-wait', '--yes');
+    expect(await fixture.labels('source')).toEqual(['pay-0001', 'web-0002']);
+  });
+});
+
+describe('mistakes', () => {
+  test.each([
+    ['keys: [web-001]', 'migration.yaml:7: source has no object named "web-001"; did you mean web-0001?'],
+    ['wave: pilto', 'migration.yaml:7: no row of the list of keys has the wave pilto; did you mean pilot?'],
+    ['owner: Paymnets', 'has the owner paymnets; did you mean Payments?'],
+  ])('an entry with %s selects nothing', async (selector, message) => {
+    const fixture = await replaced();
+    fixture.describe(`keys: keys.csv\n${entries(`${selector}, elsewhere: "${SAID}"`)}`);
+    for (const command of [['check'], ['migrate', '--yes'], ['retire', '--dry-run']])
+      expect(await refusal(fixture, ...command)).toContain(message);
+  });
+
+  test.each([
+    ['elsewhere', SAID, 'no tapes are left'],
+    ['hmac-hash', 'sha256', 'sha512'],
+    ['disposition', 'move', 'replace'],
+  ])('two values under %s name both places', async (kind, one, other) => {
+    const fixture = await replaced();
+    fixture.write('keys.csv', `label,owner,${kind}\nweb-0001,Web team,"${one}"\n`);
+    fixture.describe(`keys: keys.csv\n${entries(`owner: Web team, ${kind}: "${other}"`)}`);
+    expect(await refusal(fixture, 'check')).toContain(
+      `keys.csv:2 and migration.yaml:7 give web-0001 different values under ${kind}`,
+    );
+  });
+
+  test.each([
+    [`elsewhere: "${SAID}"`, 'the entry selects no key'],
+    ['keys: [web-0001], wave: 1', 'selects by keys already'],
+    ['keys: [web-0001], disposition: destory', 'knows no disposition destory'],
+    ['keys: [web-0001], disposition: destroy, decided-by: Anna', 'destroy needs decision-reason'],
+    ['keys: [web-0001], disposition: leave, decided-by: NAME, decision-reason: old', 'the placeholder "NAME"'],
+    ['keys: [web-0001], allow-lost: sing', 'knows no use or restriction sing'],
+    [`keys: [pay-0001], disposition: destroy, ${JUNK}`, 'has no row in the list of keys'],
+  ])('%s is refused', async (entry, message) => {
+    const fixture = await replaced();
+    fixture.write('keys.csv', 'label\nweb-0001\n');
+    fixture.describe(`keys: keys.csv\n${entries(entry)}`);
+    expect(await refusal(fixture, 'migrate', '--yes')).toContain(message);
+  });
+
+  test('the columns by and reason of a survey justify no disposition', async () => {
+    const fixture = await replaced();
+    fixture.write('keys.csv', 'label,by,reason,Disposition\nweb-0001,replace-keys,it is not exportable,Destroy\n');
+    expect(await refusal(fixture, 'migrate', '--yes')).toContain('destroy needs decided-by');
+  });
+});
+
+describe('a disposition', () => {
+  async function mixed() {
+    const fixture = new MigrationFixture();
+    await fixture.fill('free-', 3);
+    await fixture.fill('bound-', 2, { isExportable: false });
+    return fixture;
+  }
+
+  test('chooses the fate of each key', async () => {
+    const fixture = await mixed();
+    fixture.describe(
+      entries(
+        `keys: [free-0001], disposition: replace, elsewhere: "${SAID}"`,
+        `keys: [free-0002], disposition: leave, ${JUNK}`,
+        'keys: [bound-0001], disposition: move',
+        `keys: [bound-0002], disposition: destroy, ${JUNK}, elsewhere: "${SAID}"`,
+      ),
+    );
+    const { openWork } = await fixture.migrate(4);
+    expect(openWork?.find(({ what }) => what === 'decision')?.text).toContain('its disposition is move');
+    expect(await fixture.labels('target')).toEqual(['free-0001', 'free-0003']);
+    expect(await findings(fixture)).toEqual({
+      'free-0001': 'replaced',
+      'free-0002': 'left',
+      'free-0003': 'same',
+      'bound-0001': 'only-here',
+      'bound-0002': 'discarded',
+    });
+    expect(work(await fixture.migrate(4))).toEqual({});
+  });
+
+  test('that comes too late deletes nothing, and keeps the old key', async () => {
+    const fixture = await mixed();
+    const stated = `inputs: { elsewhere: "${SAID}" }\n`;
+    fixture.describe(stated);
+    await fixture.migrate(0);
+    fixture.describe(
+      stated + entries('keys: [free-0001], disposition: replace', 'keys: [bound-0001], disposition: move'),
+    );
+    const late = await fixture.migrate(4);
+    expect([work(late), late.check?.counts['other-disposition']]).toEqual([{}, 2]);
+    expect(JSON.stringify(late.openWork)).toContain('it has a successor already');
+    expect(await fixture.labels('target')).toHaveLength(5);
+    fixture.describe(stated);
+    await fixture.migrate(0);
+  });
+
+  test('outdates a saved plan only if it changes what a stage does', async () => {
+    const fixture = await mixed();
+    await fixture.json(0, 'migrate', '--out', 'all.plan');
+    fixture.describe(entries('keys: [free-0001], disposition: replace'));
+    expect(await fixture.keyferry('migrate', 'all.plan', '--yes')).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('free-0001: its disposition is replace now'),
+    });
+    fixture.describe(
+      entries(
+        'keys: [free-0001], disposition: move, allow-lost: sign, hmac-hash: sha256, subject: CN=free',
+        `keys: [bound-0001, bound-0002], elsewhere: "${SAID}"`,
+      ),
+    );
+    expect(work(await fixture.migrate(0, 'all.plan'))).toEqual({ move: 3, replace: 2 });
+  });
+
+  test('keeps its key out of a single playbook', async () => {
+    const fixture = await mixed();
+    fixture.write('keys.csv', 'label,disposition,decided-by,decision-reason\nfree-0001\nfree-0002,leave,Anna,unused\n');
+    await fixture.json(0, 'run', 'to-hsm', '--keys', 'keys.csv', '--yes');
+    expect(await fixture.labels('target')).toEqual(['free-0001']);
+  });
+});
+
+describe('the disposition destroy', () => {
+  const LIST = 'label,owner\ntmp-0001,nobody\nsign-0001,nobody\nkept-0001,Web team\n';
+  const DESTROY = `owner: nobody, disposition: destroy, ${JUNK}`;
+  const STATED = `keys: keys.csv\ninputs: { elsewhere: "${SAID}" }\n`;
+  const TRUST = 'keys: [sign-0001], trust-statement: "nothing was ever signed, says Anna"';
+
+  const junk = preparedOnce(async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('tmp-', 1);
+    await fixture.fill('sign-', 1, { type: 'ec-p256', isExportable: false });
+    await fixture.fill('kept-', 1);
+    fixture.write('keys.csv', LIST);
+    fixture.describe(`keys: keys.csv\n${entries(DESTROY)}`);
+    return fixture;
+  });
+
+  const signed = preparedOnce(async () => {
+    const fixture = await junk();
+    fixture.describe(STATED + entries(DESTROY, TRUST));
+    expect((await fixture.migrate(0)).next).toBe('keyferry retire --step 1');
+    expect((await fixture.retire(0, 1)).next).toBe('keyferry retire --step 2');
+    expect((await fixture.retire(0, 2)).next).toMatch(/^keyferry retire --step 3/);
+    expect(waits(await fixture.retire(4, 3))).toEqual(['step']);
+    await atDay(31, async () => {
+      expect(waits(await fixture.retire(4, 3))).toEqual(['signatures']);
+      expect(await fixture.labels('source')).toHaveLength(3);
+      await fixture.sign();
+    });
+    return fixture;
+  });
+
+  test('waives only the copy', async () => {
+    const fixture = await junk();
+    const asked = await fixture.migrate(4);
+    expect(waits(asked)).toEqual(['data', 'trust']);
+    expect(await findings(fixture)).toMatchObject({ 'tmp-0001': 'unreleased', 'sign-0001': 'unreleased' });
+    await fixture.retire(4, 1);
+    expect(await fixture.labels('source', 'key.encrypt || key.sign')).toEqual(['sign-0001', 'tmp-0001']);
+    paste(fixture, asked, (line) => line.replace('# elsewhere', 'elsewhere').replace(/NAME|REASON/g, 'Anna'));
+    await fixture.migrate(0);
+    expect(await fixture.labels('target')).toEqual(['kept-0001']);
+  });
+
+  test('does not release a key that a listed file needs', async () => {
+    const fixture = await junk();
+    fixture.write('report.enc', Buffer.alloc(32));
+    fixture.write('files.csv', `path,key,algorithm,iv\nreport.enc,tmp-0001,aes-cbc-pad,${'0f'.repeat(16)}\n`);
+    fixture.describe(`data: files.csv\n${STATED}${entries(DESTROY, TRUST)}`);
+    expect(await findings(fixture)).toMatchObject({ 'tmp-0001': 'unreleased' });
+  });
+
+  test('destroys its keys after the waiting time and the signatures', async () => {
+    const fixture = await signed();
+    await atDay(31, () => fixture.retire(0, 3));
+    expect([await fixture.labels('source'), await fixture.labels('target')]).toEqual([[], ['kept-0001']]);
+    await atDay(31, () => fixture.migrate(0));
+  });
+
+  test.each([
+    ['is removed', () => STATED + entries(TRUST), LIST],
+    ['gets another reason', () => STATED + entries(`${DESTROY} and 2020`, TRUST), LIST],
+    ['no longer selects it', () => STATED + entries(DESTROY, TRUST), LIST.replace('tmp-0001,nobody', 'tmp-0001,Web')],
+  ])('keeps a key after the signatures if the decision %s', async (_name, lines, list) => {
+    const fixture = await signed();
+    fixture.describe(lines());
+    fixture.write('keys.csv', list);
+    await atDay(31, () => fixture.keyferry('retire', '--step', '3', '--yes'));
+    expect(await fixture.labels('source')).toContain('tmp-0001');
+  });
+
+  test('does not cover a key that its owner gets later, and gives no playbook a consent', async () => {
+    const fixture = await junk();
+    fixture.describe(STATED + entries(DESTROY, TRUST));
+    await fixture.migrate(0);
+    await fixture.fill('late-', 1);
+    fixture.write('keys.csv', `${LIST}late-0001,nobody\n`);
+    expect(await findings(fixture)).toMatchObject({ 'late-0001': 'only-here', 'tmp-0001': 'discarded' });
+    await fixture.retire(4, 1);
+    expect(await fixture.labels('source', 'key.encrypt')).toEqual(['late-0001']);
+
+    const steps = 'each: [{ do: source.delete-key, with: { key: "${{ key }}" } }]';
+    const keys = 'keys: { from: source, where: \'key.label == "tmp-0001"\' }';
+    fixture.write('own.yaml', `keyferry: 1\nplaybook: own\ndevices: { source: pkcs11 }\n${keys}\n${steps}\n`);
+    await fixture.json(3, 'run', 'own.yaml', '--yes');
+    expect(await fixture.labels('source')).toContain('tmp-0001');
+  });
+});
+
+test('each key pair gets its own subject, and a corrected one gets a new CSR', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.labels('source');
+  for (const label of ['web-0001', 'web-0002']) await putPair(fixture, label, newPair());
+  const request = (label: string) => readFileSync(join(fixture.dir, 'requests', `${label}.csr`), 'utf8');
+  const der = (label: string) => Buffer.from(request(label).replaceAll(/^-.*$/gm, ''), 'base64').toString('latin1');
+  const subject = (name: string) =>
+    `inputs: { subject: CN=general }\n${entries(`keys: [web-0001], subject: CN=${name}`)}`;
+  fixture.describe(subject('shop'));
+  await fixture.migrate(4);
+  expect([der('web-0001'), der('web-0002')]).toEqual([
+    expect.stringContaining('shop'),
+    expect.stringContaining('general'),
+  ]);
+  expect(work(await fixture.migrate(4))).toEqual({});
+  fixture.describe(subject('store'));
+  expect(work(await fixture.migrate(4))).toEqual({ 'replace-pairs': 1 });
+  expect(der('web-0001')).toContain('store');
+});
+
+test('the words of allow-lost add up for each key', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'vault'));
+  await fixture.fill('pay-', 2);
+  const head = `inputs: { elsewhere: "${SAID}" }\n`;
+  fixture.describe(head);
+  const { check } = await fixture.migrate(4);
+  const [one, ...others] = check?.lostUses?.allowLost.split(',') ?? [];
+  expect(others).not.toEqual([]);
+  const own = [`keys: [pay-0001], allow-lost: "${one}"`, `keys: [pay-0001, pay-0002], allow-lost: "${others.join()}"`];
+  fixture.describe(head + entries(...own));
+  expect(await findings(fixture)).toEqual({ 'pay-0001': 'same', 'pay-0002': 'lost-use' });
+  const asked = await fixture.migrate(4);
+  expect(asked.edit?.lines).toEqual(['  - keys: [pay-0002]', `    # allow-lost: "${one}"`]);
+  paste(fixture, asked, (line) => line.replace('# ', ''));
+  await fixture.migrate(0);
+});
+
+test('the statement "unused" starts the waiting time of its keys alone, and ends it when it is removed', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
+  await fixture.fill('pay-', 2, { type: 'ec-p256' });
+  const head = 'without-switch-off: true\n';
+  fixture.describe(head + entries('keys: [pay-0002], unused: "it has stopped, says Bert"'));
+  await fixture.migrate(0, '--allow-plaintext');
+  const { edit } = await fixture.retire(4, 2);
+  expect(edit?.lines.join('\n')).toMatch(/keys: \[pay-0001\]\n +unused:/);
+  expect((await fixture.retire(0, 2, '--dry-run')).standing).toMatchObject({ statedUnused: 1, working: 1 });
+  fixture.describe(head);
+  expect((await fixture.retire(0, 2, '--dry-run')).standing).toMatchObject({ statedUnused: 0, working: 2 });
+});
