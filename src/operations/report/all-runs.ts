@@ -3,7 +3,6 @@
  * arrived with a later run.
  */
 
-import { locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { targetKeyOf } from '../../records/journal/journal.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -11,7 +10,6 @@ import type { Moment } from '../../records/order/moment.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import { Exposures } from '../status/exposures.ts';
 import type { FilteredView } from '../status/filtered-view.ts';
-import { isOtherSuccessor } from '../status/key-arrival.ts';
 import type { Ownership } from '../status/ownership.ts';
 import { outcomeOf, type RunRecord } from '../status/run-record.ts';
 import { SuccessorFiles } from '../status/successor-files.ts';
@@ -20,8 +18,23 @@ import { type Checks, checkedPlace } from './checked-places.ts';
 import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
 import { filterField, itemJson, jsonListLines, summaryJson } from './json.ts';
 import { type LatestItem, LatestItems, presentListingOf } from './latest-items.ts';
-import { lossesOf, type MappedKey, type Mapping, type Mappings, mappedKeysOf, mappingOf } from './mapping.ts';
-import { checksIn, copiesUnderOtherLabels, renamesIn, underFormerNames, withPresentName } from './present-names.ts';
+import {
+  lossesOf,
+  type MappedKey,
+  type Mapping,
+  type Mappings,
+  mappedKeysOf,
+  mappingOf,
+  supersedes,
+} from './mapping.ts';
+import {
+  checksIn,
+  copiesUnderOtherLabels,
+  renamesIn,
+  underFormerNames,
+  withNewestPlaces,
+  withPresentName,
+} from './present-names.ts';
 
 /** Collects runs, which must be added from the oldest to the newest. */
 export class AllRuns {
@@ -79,18 +92,7 @@ export class AllRuns {
       const hasRow = [key, ...underFormerNames(key, renames)].some((each) => this.#mapped.has(identityOf(each)));
       if (!hasRow) this.#mapped.set(identityOf(key), key);
     }
-    if (renames.newestAt > 0) this.#shareAliases();
-  }
-
-  /** Only the run that has brought a key knows its alias, and its row has the name that the old key had then. */
-  #shareAliases(): void {
-    const aliases = new Map<string, string>();
-    for (const { names, arrival } of this.#mapped.values())
-      if (names.alias !== '') aliases.set(locatorName(arrival.locator), names.alias);
-    for (const [identity, key] of aliases.size === 0 ? [] : this.#mapped) {
-      const alias = key.names.alias === '' ? aliases.get(locatorName(key.arrival.locator)) : undefined;
-      if (alias !== undefined) this.#mapped.set(identity, { ...key, names: { ...key.names, alias } });
-    }
+    for (const key of withNewestPlaces(this.#mapped.values(), renames)) this.#mapped.set(identityOf(key), key);
   }
 
   /** Gives everything its present owner and wave, and applies the filter. Call this last. */
@@ -124,8 +126,7 @@ export class AllRuns {
     for await (const key of mappedKeysOf(record)) {
       const identity = identityOf(key);
       const earlier = this.#mapped.get(identity);
-      // The run that brought the key there knows its alias and its CSR. A later run that only found it does not.
-      if (earlier !== undefined && key.isFound && !isOtherSuccessor(key.arrival, earlier.arrival)) continue;
+      if (earlier !== undefined && !supersedes(key, earlier)) continue;
       if (earlier !== undefined && earlier.arrival.locator.serial !== key.arrival.locator.serial)
         addTo(this.#rivals, identity, earlier);
       this.#mapped.set(identity, key);

@@ -14,7 +14,7 @@ import { plannedMoment } from '../../records/ledger/run-moments.ts';
 import { type Moment, rankOf } from '../../records/order/moment.ts';
 import { maintainsMaterial } from '../../records/plans/work.ts';
 import type { FilteredRecord } from '../status/filtered-view.ts';
-import { arrivalOf, type KeyArrival } from '../status/key-arrival.ts';
+import { arrivalOf, isOtherSuccessor, type KeyArrival } from '../status/key-arrival.ts';
 import { outcomeOf, type RunRecord } from '../status/run-record.ts';
 import type { SuccessorFiles } from '../status/successor-files.ts';
 import type { FilterNotice } from '../status/view-filter.ts';
@@ -66,6 +66,10 @@ export interface MappedKey {
   /** When the key had this name. */
   readonly arrived: Moment;
 }
+
+/** The run that brought the key there knows its alias and its CSR. A later run that only found it does not. */
+export const supersedes = (later: MappedKey, earlier: MappedKey): boolean =>
+  !later.isFound || isOtherSuccessor(later.arrival, earlier.arrival);
 
 export const mappingsOf = (record: FilteredRecord): Mappings => ({
   runs: [record.run],

@@ -4,6 +4,7 @@
  */
 
 import { type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
 import { Names } from '../../records/identity/names.ts';
 import { readRenames } from '../../records/identity/rename-records.ts';
 import { isCleared } from '../../records/ledger/findings.ts';
@@ -11,7 +12,7 @@ import { type RecordHead, readRecord, recordPaths } from '../../records/ledger/r
 import { byRank, type Moment, outranks, rankOf } from '../../records/order/moment.ts';
 import type { PlanDevice } from '../../records/plans/model.ts';
 import type { Checks } from './checked-places.ts';
-import { MAPPING_COLUMNS, type MappedKey } from './mapping.ts';
+import { MAPPING_COLUMNS, type MappedKey, supersedes } from './mapping.ts';
 
 export async function renamesIn(home: string): Promise<Names> {
   const renames = new Names();
@@ -39,6 +40,27 @@ export function withPresentName(key: MappedKey, renames: Names): MappedKey {
     names: { ...key.names, new_id: present.id, new_label: textOf(present.label) },
     arrival: { ...key.arrival, device: device && { ...device, serial: present.serial }, locator: present },
   };
+}
+
+/** A renamed key has a row under each name by which a run has known it. Returns these rows with its newest place. */
+export function withNewestPlaces(keys: Iterable<MappedKey>, renames: Names): readonly MappedKey[] {
+  const renamed = new Set(renames.keys.map(locatorName));
+  const byObject = new Map<string, MappedKey[]>();
+  for (const key of renamed.size === 0 ? [] : keys) {
+    const { locator, displacedAt } = renames.trace({ locator: key.old.locator, kcv: null, rank: rankOf(key.arrived) });
+    const name = locatorName(locator);
+    if (displacedAt === undefined && renamed.has(name)) addTo(byObject, `${name} ${key.names.new_device}`, key);
+  }
+  return [...byObject.values()].flatMap((rows) => {
+    const sorted = rows.toSorted((one, other) => byRank(one.arrived, other.arrived));
+    const newest = sorted.reduce((earlier, later) => (supersedes(later, earlier) ? later : earlier));
+    const others = rows.filter((row) => row !== newest);
+    return others.map(({ old, names: { label, old_id, old_device } }) => ({
+      ...newest,
+      old,
+      names: { ...newest.names, label, old_id, old_device },
+    }));
+  });
 }
 
 const EMPTY_ROW = Object.fromEntries(MAPPING_COLUMNS.map((name) => [name, ''])) as MappedKey['names'];

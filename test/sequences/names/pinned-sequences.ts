@@ -126,6 +126,7 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'regenerate target fixed-aes',
     'restore source fixed-aes',
   ),
+  pin('a relabelled key gets another KMS key', 'kms', 1, 'regenerate target ec', 'relabel source ec'),
   pin('an AES key gets a second name after the loss of the state', 'kms', 1, 'revert', 'second-name source aes'),
   pin(
     'a later plan finds a relabelled key in KMS',
