@@ -61,12 +61,6 @@ const TRUST = decision(
   TRUSTED,
 );
 
-const USAGE = decision(
-  KMS,
-  'A key in AWS KMS has one usage for ever: SIGN_VERIFY, ENCRYPT_DECRYPT or KEY_AGREEMENT. Choose it for a private key that has several uses, and accept the loss of the others with allow-lost. The input "usage" chooses it for all keys.',
-  'kms-usage: SIGN_VERIFY',
-);
-
 /** The names have hyphens. Inputs are written with underscores instead. */
 export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   decisions: field(
@@ -138,8 +132,11 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'An HMAC key in AWS KMS works with one hash for ever. Name the hash that the applications use: sha224, sha256, sha384 or sha512. The input hmac_hash names it for all keys.',
     'hmac-hash: sha256',
   ),
-  'kms-usage': USAGE,
-  usage: { ...USAGE, is: 'an input, which answers the column kms-usage for all keys' },
+  'kms-usage': decision(
+    KMS,
+    'A key in AWS KMS has one usage for ever: SIGN_VERIFY, ENCRYPT_DECRYPT or KEY_AGREEMENT. Choose it for a private key that has several uses, and accept the loss of the others with allow-lost. The input "usage" chooses it for all keys.',
+    'kms-usage: SIGN_VERIFY',
+  ),
   subject: decision(
     SUCCESSORS,
     'It is the name in the certificate signing request (CSR) of a new key pair whose old key has no certificate. {label} stands for the label of the key. Under "inputs", it applies to all such keys.',
