@@ -2,7 +2,7 @@
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { nextOn } from '../support/migration/screen-follower.ts';
 import { setClock } from '../support/migration/set-clock.ts';
 import { signFile } from '../support/migration/sign-file.ts';
@@ -209,4 +209,42 @@ describe('the signed plan of a wave', () => {
     expect(readdirSync(join(office.dir, 'to-sign'))).toHaveLength(2);
     expect(existsSync(join(office.dir, '1-2.plan'))).toBe(false);
   });
+});
+
+test('the texts show each decision beside its keys, and name the keys with destroy separately', async () => {
+  const office = await Office.withWaves();
+  await office.fill('tmp-', 2);
+  office.write(
+    'keys.csv',
+    'label,wave,owner\napp-0001,1,Web\napp-0002,1,Web\napp-0003,1,HR\ntmp-0001,1,\ntmp-0002,,\n',
+  );
+  office.describe(`keys: keys.csv
+approval: { quorum: 2 }
+inputs: { wrapping_bits: 2048 }
+decisions:
+  - { owner: Web, allow-lost: wrap, elsewhere: "no archives, says Web" }
+  - { keys: [tmp-0001, tmp-0002], disposition: destroy, decided-by: Security, decision-reason: tests, elsewhere: "no data, says Anna" }`);
+  const plan = await office.type(0, 'migrate --wave 1 --out 1.plan');
+  expect(office.textOn(plan)).toContain('- For 2 keys ("app-0001", "app-0002"): allow-lost: wrap -');
+  expect(office.textOn(plan)).toContain('- For 1 key ("tmp-0001"): destroy, decided by Security: tests -');
+  expect(await office.type(0, 'plan show 1.plan --format html')).toContain('gets no copy, and retire destroys it');
+  await office.type(0, nextOn(await office.signRound(plan)));
+
+  const text = office.textOn(await office.type(4, 'retire --step 1'));
+  expect(text).toContain('migration: leave, wave 1, stage retire-1');
+  expect(text).toMatch(
+    /WITHOUT ANY COPY OR SUCCESSOR: [^-]* 2 keys [^-]*- For 2 keys \("tmp-0001", "tmp-0002"\): destroy/,
+  );
+  expect(text).toContain('- For 2 keys ("app-0001", "app-0002"): elsewhere: no archives, says Web');
+});
+
+test('nobody is asked to sign a plan while a question keeps keys out of it', async () => {
+  const office = new Office(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
+  await office.fill('app-', 1);
+  await office.fill('web-', 1, { type: 'ec-p256', isExportable: false });
+  office.describe('approval: { quorum: 2 }');
+  const screen = await office.type(3, 'migrate --out all.plan');
+  expect([nextOn(screen), existsSync(join(office.dir, 'to-sign'))]).toEqual(['migrate --out all.plan --force', false]);
+  office.describe('approval: { quorum: 2 }\ndecisions: [{ keys: [web-0001], subject: CN=web }]');
+  expect(nextOn(await office.type(0, nextOn(screen)))).toBe('approve all.plan');
 });

@@ -104,9 +104,9 @@ export async function findKeyStages(
   const routed = await routeKeys(work, survey, { ledger, leave });
   const { listed, isNeeded, chosen, routes, obstacles } = routed;
   await witness?.surveyed(survey.keys, listed, ledger.names);
-  const leftKeys = leave && leftKeysNotice(records, leave, migration.leave ?? '');
-  if (leftKeys) await work.caller.notice(leftKeys);
   const own = records.filter(({ locator }) => listed?.has(locatorName(locator)) !== false);
+  const leftKeys = leave && leftKeysNotice(options.wave === undefined ? records : own, leave, migration.leave ?? '');
+  if (leftKeys) await work.caller.notice(leftKeys);
   for (const note of leave?.decided ? dispositionNotices(own, leave, migration.from) : [])
     await work.caller.notice(note);
   // A command that goes on has these notes in its check.

@@ -43,6 +43,8 @@ import type { SurveyedKey } from './survey/survey.ts';
 const leftBy = ({ value, by, reason }: Decision): string =>
   `${by} ${value === 'destroy' ? 'has decided to destroy it' : 'leaves it behind'}: ${reason}`;
 
+const withoutOrigin = ({ kind, value, by, reason }: Decision): Decision => ({ kind, value, by, reason });
+
 const whyUnlisted = (wave: string | undefined): string =>
   wave === undefined ? 'the list of keys does not name it' : 'it belongs to another wave';
 
@@ -105,7 +107,8 @@ export class PlanDraft {
         if (listed === null || isListed) return ['stays', reason];
         return ['stays', whyUnlisted(wave)];
       })();
-      this.#others.set(name, { name, label, type, wave: wave || undefined, ...listing, fate, reason: why });
+      const decided = decision !== undefined && fate === 'stays' && { decision: withoutOrigin(decision) };
+      this.#others.set(name, { name, label, type, wave: wave || undefined, ...listing, fate, reason: why, ...decided });
       const isOwn = decision === undefined && (listed === null || isListed) && record.class !== 'public';
       if (isOwn && record.class === 'private' && !record.exportable && route === 'nothing')
         this.#replacedPairs.push(listedName(record.locator));

@@ -7,10 +7,13 @@
 import { randomBytes } from 'node:crypto';
 import { DAY_MS } from '../../gate/waiting-time.ts';
 import { finalSentencesOfAll } from '../../plan/forecast/highlights.ts';
+import { isInWave } from '../../plan/selection/read-key-list.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
+import { locatorName } from '../../primitives/keys/key-record.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
+import { DecidedKeys } from '../../records/approvals/decided-keys.ts';
 import {
   isForRequest,
   type PlanRequest,
@@ -29,8 +32,10 @@ import {
   lossesToSign,
   planStatementText,
 } from '../../records/approvals/statement.ts';
+import { decisionsIn } from '../../records/plans/decision.ts';
 import { oldKeysSentence } from '../../records/plans/effects.ts';
-import { type MigrationPlan, sizeOf } from '../../records/plans/migration-plan.ts';
+import { type MigrationPlan, promisedItems, sizeOf } from '../../records/plans/migration-plan.ts';
+import { itemName } from '../../records/plans/model.ts';
 import { GET_NEW_CSR, onlyWritesRequests } from '../../records/plans/rewriting.ts';
 import { nounOf, verbsOf } from '../../records/plans/work.ts';
 import type { SessionOptions } from '../caller.ts';
@@ -193,7 +198,8 @@ export async function requestSignatures(
 }
 
 /** A digest means nothing to a person, so the statement also says what the plan does. */
-function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
+function subjectOf(plan: MigrationPlan): PlanRequest['about'] {
+  const { head, stages } = plan;
   const working = stages.flatMap((stage) => {
     const { head: own } = stage.plan;
     const size = sizeOf(stage);
@@ -210,6 +216,7 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   const sentences = [
     `I approve one run of each of these stages, from ${head.from} to ${head.to}.`,
     ...working.map(({ stage, own }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)} ${effectsToSign(own)}`),
+    ...decisionsToSign(plan),
     ...lossesToSign(finalSentencesOfAll(heads, { namesInputs: false }), heads),
     oldKeysSentence(
       head.from,
@@ -218,6 +225,24 @@ function subjectOf({ head, stages }: MigrationPlan): PlanRequest['about'] {
   ];
   const lines = linesToSign({ action, playbooks: playbook, devices, work: keys }, sentences);
   return { action, playbook, devices, keys, lines };
+}
+
+/** Covers the keys that the stages work on, and those of the wave that a decision leaves out. */
+function decisionsToSign({ head, stages, others }: MigrationPlan): readonly string[] {
+  const decided = new DecidedKeys();
+  const seen = new Set<string>();
+  for (const item of stages.flatMap(promisedItems)) {
+    const { source } = item;
+    if (source.kind !== 'key' || source.record.class === 'public') continue;
+    const name = locatorName(source.record.locator);
+    // A key with an escrow copy is in two stages.
+    if (!seen.has(name)) decided.add(itemName(item), decisionsIn(source));
+    seen.add(name);
+  }
+  for (const other of others)
+    if (other.decision !== undefined && isInWave(other, head.wave ?? undefined))
+      decided.add(other.label, [other.decision]);
+  return decided.sentences;
 }
 
 /** Records the signature if it counts. Otherwise rejects with `approval-refused`, and records nothing. */

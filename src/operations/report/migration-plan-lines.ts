@@ -30,6 +30,8 @@ export interface ObjectLine extends Record<'label' | 'newName' | 'type' | 'wave'
   fate: Fate;
   /** Set if the plan gives the key a successor, and no copy. */
   isReplaced?: true;
+  /** Set if the key has the disposition `destroy`. */
+  isToDestroy?: true;
   /** The files that are encrypted under the key. */
   files: readonly string[];
   /** Sentences about what playbooks of the operator do with the object. */
@@ -99,6 +101,7 @@ export function stageInWords(stage: SavedStage, head: MigrationPlan['head']): st
 }
 
 const WHAT = { blocked: 'blocked', done: 'nothing more', stays: 'stays behind' } as const;
+const TO_DESTROY = { what: 'gets no copy, and retire destroys it', isToDestroy: true } as const;
 const FATE_OF = { move: 'work', duplicate: 'done', skip: 'stays', block: 'blocked' } as const;
 
 export const listed = ({ newName, wave = '', columns }: Listing) => ({
@@ -109,9 +112,11 @@ export const listed = ({ newName, wave = '', columns }: Listing) => ({
 
 export function objectLines({ head, stages, others }: MigrationPlan): readonly ObjectLine[] {
   const lines = new Map<string, ObjectLine>();
-  for (const { name, label, type, fate, reason, ...listing } of others)
-    if (fate !== 'half')
-      lines.set(name, { label, type, fate, what: WHAT[fate], why: reason, files: [], ...listed(listing) });
+  for (const { name, label, type, fate, reason, decision, ...listing } of others) {
+    if (fate === 'half') continue;
+    const line = { label, type, fate, what: WHAT[fate], why: reason, files: [], ...listed(listing) };
+    lines.set(name, decision?.value === 'destroy' ? { ...line, ...TO_DESTROY } : line);
+  }
   const files = filesByKey(stages);
   for (const stage of stages) {
     const { one } = wordsOf(stage, head);

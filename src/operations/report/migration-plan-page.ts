@@ -34,6 +34,7 @@ const RESULTS = {
   replaced: { name: 'will be replaced by new keys', style: 'to-do' },
   done: { name: 'will need nothing more', style: 'already-there' },
   later: { name: 'will go with another wave', style: 'left-out' },
+  toDestroy: { name: 'will be destroyed later, without a copy', style: 'left-out' },
   stays: { name: 'will stay behind', style: 'cannot-leave' },
   blocked: { name: 'blocked', style: 'failed' },
 } as const;
@@ -42,7 +43,8 @@ type Result = keyof typeof RESULTS;
 /** Plan files have only this reason to tell such an object from one that stays for good. */
 const OF_OTHER_WAVE = 'it belongs to another wave';
 
-function resultOf({ fate, isReplaced, why }: ObjectLine): Result {
+function resultOf({ fate, isReplaced, isToDestroy, why }: ObjectLine): Result {
+  if (isToDestroy) return 'toDestroy';
   if (fate === 'stays' && why === OF_OTHER_WAVE) return 'later';
   if (fate !== 'work') return fate;
   return isReplaced ? 'replaced' : 'copied';
@@ -230,6 +232,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
   };
   const waves = wavesOfPlan(plan, lines);
   const blocks = blocksOf(plan, lines);
+  const toDestroy = reasonsOf(lines, 'toDestroy');
   const [simulated] = simulatedNote(head.devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name));
   const hidden = lines.length - PRINTED_KEYS;
   const asks = (head.asks ?? []).map((text) => html`<li>${text}</li>`);
@@ -247,7 +250,11 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
       'What needs consent',
       bullets(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
     ],
-    ['What the whole migration will ask for', asks.length === 0 ? '' : html`<ol>${asks}</ol>`],
+    ['What gets no copy, and will be destroyed later', toDestroy.length === 0 ? '' : bullets(toDestroy)],
+    [
+      head.wave === null ? 'What the whole migration will ask for' : 'What this wave will ask for',
+      asks.length === 0 ? '' : html`<ol>${asks}</ol>`,
+    ],
     [
       `What stays behind on ${head.from}`,
       bullets(

@@ -11,6 +11,7 @@ import {
   DECISION_FIELDS,
   type DecisionField,
   decisionFieldOf,
+  givesUpKey,
   mistakesIn,
 } from '../../primitives/keys/decision-kinds.ts';
 import { labelHex, labelText } from '../../primitives/keys/key-record.ts';
@@ -29,6 +30,7 @@ import {
   type TableRow,
 } from '../../primitives/storage/table.ts';
 import { decodeText, SAVE_AS_CSV, stripByteOrderMark } from '../../primitives/storage/text.ts';
+import { decidedIn } from '../../records/plans/decision.ts';
 import {
   isPreparedColumn,
   isSuccessorColumn,
@@ -116,7 +118,10 @@ export async function readKeyList(
   if (problems.count === 0 && rows.length === 0) problems.add(start, 'the list names no key');
   else if (problems.count === 0 && wave !== undefined && !rows.some((row) => isInWave(row, wave)))
     problems.add(start, `no row is in the wave ${wave}`, suggestion(wave, waves) ?? 'add a column wave');
-  const waveless = wave === undefined ? [] : rows.filter((row) => row.wave === undefined);
+  const waveless =
+    wave === undefined
+      ? []
+      : rows.filter((row) => row.wave === undefined && !givesUpKey(decidedIn(row, 'disposition')));
   const lines = waveless.map(({ place }) => place.slice(place.lastIndexOf(':') + 1));
   if (lines.length > 0)
     reading.notes.push(`the wave ${wave} leaves out the rows without a wave: ${namesAndMore(lines, MAX_NAMED_ROWS)}`);

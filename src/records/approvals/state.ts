@@ -10,8 +10,11 @@ import { shownName } from '../../primitives/keys/key-record.ts';
 import { type ApproverKey, isSignatureOf, readApproverKey } from '../../primitives/keys/signing-key.ts';
 import type { Entry } from '../journal/entry.ts';
 import type { Journal } from '../journal/journal.ts';
+import { type Decision, decisionsIn } from '../plans/decision.ts';
 import type { PlanHead } from '../plans/model.ts';
 import { inWaveOrder } from '../plans/wave-order.ts';
+import { workOf } from '../plans/work.ts';
+import { DecidedKeys } from './decided-keys.ts';
 import { type AcceptedSignature, acceptSignature, type SubmittedSignature } from './signature.ts';
 import {
   type ApprovalGround,
@@ -185,15 +188,23 @@ export interface RequestOptions {
 const NAMED_KEYS = 3;
 
 async function itemFactsOf(journal: Journal): Promise<ItemFacts> {
+  const plan = journal.head().plan as PlanHead;
   const labels: string[] = [];
   const waves = new Map<string, string>();
+  const decided = new DecidedKeys();
+  // A step of the retirement also counts for a key that has no use left to switch off.
+  const isRetirement = workOf(plan).kind === 'retire';
+  // The head of such a plan has sentences of its own about trust.
+  const isUnquoted = ({ kind }: Decision): boolean => kind !== 'trust-statement' || !plan.trustStatements?.length;
   for await (const { item } of journal.items()) {
     const { action, source, label } = item;
-    if (action !== 'move') continue;
-    if (labels.length < NAMED_KEYS) labels.push(label || (source.kind === 'key' ? shownName(source.record) : ''));
-    if (source.kind === 'key' && source.wave) waves.set(source.wave.toLowerCase(), source.wave);
+    const name = label || (source.kind === 'key' ? shownName(source.record) : '');
+    if (action === 'move' && labels.length < NAMED_KEYS) labels.push(name);
+    if (source.kind !== 'key' || !(action === 'move' || (isRetirement && action === 'duplicate'))) continue;
+    if (source.wave) waves.set(source.wave.toLowerCase(), source.wave);
+    if (source.record.class !== 'public') decided.add(name, decisionsIn(source).filter(isUnquoted));
   }
-  return { labels, waves: inWaveOrder([...waves.values()]) };
+  return { labels, waves: inWaveOrder([...waves.values()]), decisions: decided.sentences };
 }
 
 /** Writes a request for the approval of a step to the journal. It replaces an earlier request for the same step. */

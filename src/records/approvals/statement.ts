@@ -138,6 +138,8 @@ export interface ItemFacts {
   readonly labels: readonly string[];
   /** The waves of all items that it processes. */
   readonly waves: readonly string[];
+  /** The sentences about the decisions that cover them. */
+  readonly decisions: readonly string[];
 }
 
 const NAMED_WAVES = 10;
@@ -150,7 +152,7 @@ function stageText(plan: PlanHead, waves: readonly string[]): string {
 export function subjectOf(
   { id, target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'id' | 'approval'>>,
   plan: PlanHead,
-  { labels = [], waves = [] }: Partial<ItemFacts> = {},
+  { labels = [], waves = [], decisions = [] }: Partial<ItemFacts> = {},
 ): ApprovalSubject {
   const isStage = plan.migration !== undefined;
   // A migration makes the first step of a stage wait. That step may only read, but it releases the whole run.
@@ -163,6 +165,7 @@ export function subjectOf(
   const own = statement?.join('').trim() || [];
   const sentences = [
     own,
+    decisions,
     plan.workingKeys?.sentences ?? [],
     quotedTrust(plan),
     plan.grounds ?? [],

@@ -6,6 +6,7 @@ import { canReencryptFiles } from '../../device/migration-abilities.ts';
 import { isConverting, type StageName } from '../../playbook/stages.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { type KeyRecord, keyKind } from '../../primitives/keys/key-record.ts';
+import type { Decision } from './decision.ts';
 import { LATER_EFFECTS, lastingEffectLines } from './effects.ts';
 import type { KeyRow, Listing } from './key-list.ts';
 import type { Plan, PlanDevice, PlanItem } from './model.ts';
@@ -78,6 +79,8 @@ export interface OtherObject extends Listing {
    */
   readonly fate: 'done' | 'stays' | 'half';
   readonly reason: string;
+  /** The disposition of a key that stays behind or is to be destroyed. */
+  readonly decision?: Decision;
 }
 
 export interface MigrationPlan {
