@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
 import type { CheckDocument } from '../../src/operations/report/documents.ts';
-import { switchOffInHsm } from '../sequences/device-keys.ts';
+import { inHsm, switchOffInHsm } from '../sequences/device-keys.ts';
 import { editFile, encryptFile, HEADING, MANIFEST, readFile } from '../support/files/listed-data.ts';
 import { withKeyPairs } from '../support/kms/key-pairs.ts';
 import { MigrationFixture, preparedOnce, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
 
 const LIST = `label,wave,Owner
 pay-0001,pilot,Payments
@@ -233,6 +234,22 @@ describe('a filter', () => {
     expect(await outputOf(fixture, 'report', '--owner', 'Web team')).toMatch(
       /pay-0001.*,Owner: Web team,.*,Web team\r/,
     );
+  });
+
+  test('gives a renamed key to the team of its row, under the former and under the new name', async () => {
+    const fixture = await afterPilot();
+    await inHsm(join(fixture.dir, 'simulated/source'), async ({ module, session }) => {
+      for (const key of await module.findObjects(session, template({ LABEL: 'web-0001' })))
+        await module.C_SetAttributeValue(session, key, template({ LABEL: 'portal' }));
+    });
+    for (const row of ['web-0001,pilot', 'portal,pilot']) {
+      fixture.write('keys.csv', LIST.replace('web-0001,pilot', row));
+      for (const command of [['check', '--items'], ['report', '--format', 'html'], ['report']]) {
+        expect(await outputOf(fixture, ...command, '--owner', 'Payments')).not.toMatch(/web-0001|portal/);
+        expect(await outputOf(fixture, ...command, '--owner', 'Web team')).toMatch(/web-0001/);
+      }
+      expect(await labelsIn(fixture, '--owner', 'Web team')).toContain('portal');
+    }
   });
 
   test('leaves the verdict, the exit code and the record of a check to all objects', async () => {

@@ -31,7 +31,7 @@ export function concernsOf(runs: KnownRuns, places: Places, standing: Standing |
   const serial = standing?.migration.old?.device.serial;
   const at = (place: Place): readonly AssessedKey[] => places.keys.filter((key) => key.place === place);
   const failed = at('needsAttention').filter(({ outcome }) => outcome?.state === 'failed');
-  const failedFiles = [...ledger.files.states].filter(({ state }) => state === 'failed');
+  const failedFiles = places.files.filter(({ state }) => state === 'failed');
   const withoutCopy = at('retired').filter(({ arrival }) => arrival === null);
   return [
     ...[...runs.unreadable, ...doubtsAboutOthers(runs.ledger)].map((text) => notice(text)),
