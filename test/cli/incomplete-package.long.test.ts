@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ERROR_CODES } from '../../src/primitives/errors/codes.ts';
 import { MAIN, REPOSITORY } from '../support/cli/built-cli.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
@@ -70,4 +71,24 @@ test('a part of another version is reported as such', () => {
     return keyferry('status', 'latest');
   });
   expect([code, stderr]).toEqual([8, expect.stringMatching(/cli\.js is incomplete, or belongs to another build/)]);
+});
+
+test.each([
+  ['18.20.4', 'delete process.getBuiltinModule;'],
+  ['20.18.3', ''],
+  ['22.2.0', 'delete process.getBuiltinModule;'],
+])('on Node.js %s, keyferry names the version that it needs', (version, lack) => {
+  const imitation = join(copy, 'old-node.cjs');
+  writeFileSync(imitation, `${lack} Object.defineProperty(process.versions, 'node', { value: '${version}' });`);
+  const { status, stderr } = spawnSync(process.execPath, ['-r', imitation, MAIN, 'status', '--json'], {
+    cwd: copy,
+    env: {},
+  });
+  expect([status, JSON.parse(stderr.toString()).error]).toMatchObject([
+    ERROR_CODES['platform-unsupported'].exitCode,
+    {
+      code: 'platform-unsupported',
+      message: expect.stringMatching(`needs Node.js 20.19.* this is Node.js ${version}`),
+    },
+  ]);
 });
