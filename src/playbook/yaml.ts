@@ -3,7 +3,19 @@
  * from top to bottom, so tags, anchors, aliases, merge keys, directives, duplicate keys and multiple documents are
  * refused. Warnings of the parser count as errors.
  */
-import { type Document, isAlias, isMap, isScalar, isSeq, type Node, type Pair, parseDocument, type Scalar } from 'yaml';
+import {
+  type Document,
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  Lexer,
+  type Node,
+  type Pair,
+  Parser,
+  parseDocument,
+  type Scalar,
+} from 'yaml';
 import { stripByteOrderMark } from '../primitives/storage/text.ts';
 import { type ScalarStyle, scalarOffsets } from './scalar-offsets.ts';
 import type { MapEntry, Problems, ScalarNode, SourceNode, SourcePlace } from './source-tree.ts';
@@ -58,6 +70,30 @@ function documentOf(text: string): Document.Parsed {
   return document;
 }
 
+/** A long list of keys has far fewer. The parser needs up to 1 kB for each. */
+const MAX_TOKENS = 200_000;
+const TOO_MANY = 'the file has too many values: keyferry reads at most about 100,000';
+/** White space, and the control characters with which the lexer announces a token. */
+const NO_TOKEN = /^[\s\p{Cc}]*$/u;
+
+/** Finds the place at which a text begins to need too much memory, before the parser has built its whole document. */
+function excessIn(text: string): { readonly offset: number; readonly message: string } | undefined {
+  if (text.length <= MAX_KEPT_LENGTH) return undefined;
+  const parser = new Parser();
+  let tokens = 0;
+  for (const lexeme of new Lexer().lex(text)) {
+    Array.from(parser.next(lexeme));
+    if (!NO_TOKEN.test(lexeme)) tokens += 1;
+    // `#node` applies the exact limit. The stack also has the document and the unfinished scalar.
+    if (parser.stack.length > 2 * MAX_DEPTH) return { offset: parser.offset, message: TOO_DEEP };
+    if (tokens > MAX_TOKENS) return { offset: parser.offset, message: TOO_MANY };
+  }
+  return undefined;
+}
+
+/** Rewording an error reads its whole line, and one long line can have an error for each character. */
+const MAX_ERRORS = 200;
+
 class YamlReader {
   readonly #text: string;
   readonly #options: YamlOptions;
@@ -94,6 +130,11 @@ class YamlReader {
   }
 
   #parse(): Document.Parsed | undefined {
+    const excess = excessIn(this.#text);
+    if (excess !== undefined) {
+      this.#problems.add(this.#place(excess.offset), excess.message);
+      return undefined;
+    }
     try {
       return documentOf(this.#text);
     } catch (error) {
@@ -113,7 +154,7 @@ class YamlReader {
       return false;
     }
     const lines = new Set<number>();
-    for (const { code, message, pos } of document.errors) {
+    for (const { code, message, pos } of document.errors.slice(0, MAX_ERRORS)) {
       const complaint = reword(this.#text, { code, message, offset: pos[0] });
       const place = this.#place(complaint.offset);
       if (lines.has(place.line) || (complaint.isCascade === true && lines.size > 0)) continue;

@@ -143,6 +143,18 @@ test.each([41, 100_000])('the refusal of %i levels names the limit', (levels) =>
   ]);
 });
 
+test.each(['[', '{a: ', '- ', '? ', '[a: '])('the reader stops early in a long text of "%s"', (level) => {
+  const [refusal = '', ...others] = read(level.repeat(150_000)).said;
+  expect([refusal, others]).toEqual([expect.stringContaining('at most 40 levels'), []]);
+  expect(Number(refusal.split(':')[1])).toBeGreaterThan(40);
+  expect(Number(refusal.split(':')[1])).toBeLessThan(1000);
+});
+
+test('a flat text is refused if its values would fill the memory, but a long list of keys is not', () => {
+  expect(read(`a: [${'[],'.repeat(300_000)}]`).said).toEqual([expect.stringContaining('too many values')]);
+  expect(read(`a: [${'pay-0001, '.repeat(5000)}]`).said).toEqual([]);
+});
+
 test('text nested too deeply is a problem, not a crash', () => {
   expect(read(`a: ${'['.repeat(100)}${']'.repeat(100)}\n`).said[0]).toMatch(/nested too deeply/);
   expect(read('['.repeat(20_000)).said.length).toBeGreaterThan(0);
