@@ -219,6 +219,54 @@ describe('a migration that needs approvals from two of three people', () => {
     expect(errorOf(resumed).message).toContain('step arrived waits');
   });
 
+  test('takes each of its rounds from a folder of its own, also after a kill', async () => {
+    const fixture = await aFixture();
+    const signRound = async (...names: readonly string[]): Promise<string> => {
+      type Round = { folder: string; requests: Record<'approver' | 'file' | 'signature', string>[] };
+      const { folder, requests } = lastJson(await fixture.keyferry('approve', '--json')) as Round;
+      for (const { approver, file, signature } of requests.filter((each) => names.includes(each.approver))) {
+        const text = readFileSync(join(fixture.dir, file), 'ascii');
+        writeFileSync(join(fixture.dir, signature), person(approver).sign(text));
+      }
+      return folder;
+    };
+    const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
+    await untilWaiting(fixture);
+    const first = await signRound('carol');
+    expect(lastJson(await fixture.keyferry('approve', '--json'))).toMatchObject({ recorded: ['carol'], folder: first });
+    child.kill('SIGKILL');
+    await result;
+    expect(await signRound('alice', 'bob')).toBe(first);
+    expect(lastJson(await fixture.keyferry('approve', '--json'))).toMatchObject({
+      state: 'approved',
+      recorded: ['alice'],
+    });
+
+    expect((await fixture.keyferry('resume')).code).toBe(4);
+    expect((await fixture.keyferry('approve', first)).code).toBe(2);
+    expect(await signRound('alice', 'bob')).not.toBe(first);
+    expect((await fixture.keyferry('approve')).code).toBe(0);
+    expect((await fixture.keyferry('resume')).code).toBe(0);
+  });
+
+  test('takes the signatures for two steps that wait together', async () => {
+    const fixture = await aFixture((playbook) =>
+      playbook.replace(/^each:[\s\S]*/m, (each) => {
+        let count = 0;
+        return each.replaceAll(/^ {2}- /gm, (start) => (count++ < 2 ? `${start}approval: { quorum: 1 }\n    ` : start));
+      }),
+    );
+    const { stdout } = await fixture.keyferry('run', 'playbook.yaml', '--yes');
+    const commands = [...stdout.matchAll(/-sign bob\.key -out (\S+) (\S+)/g)];
+    expect(commands).toHaveLength(2);
+    for (const [at, [, signature = '', file = '']] of commands.entries()) {
+      writeFileSync(join(fixture.dir, signature), person('bob').sign(readFileSync(join(fixture.dir, file), 'ascii')));
+      const { code, stderr } = await fixture.keyferry('approve');
+      expect([code, stderr]).toEqual([at === 0 ? 4 : 0, '']);
+    }
+    expect((await fixture.keyferry('resume')).code).toBe(0);
+  });
+
   test('ends at once with 130 when it is interrupted while it waits', async () => {
     const fixture = await aFixture();
     const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });

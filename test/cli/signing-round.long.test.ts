@@ -246,5 +246,6 @@ test('nobody is asked to sign a plan while a question keeps keys out of it', asy
   const screen = await office.type(3, 'migrate --out all.plan');
   expect([nextOn(screen), existsSync(join(office.dir, 'to-sign'))]).toEqual(['migrate --out all.plan --force', false]);
   office.describe('approval: { quorum: 2 }\ndecisions: [{ keys: [web-0001], subject: CN=web }]');
+  expect(nextOn(await office.type(0, 'survey'))).toBe('migrate --out migration.plan');
   expect(nextOn(await office.type(0, nextOn(screen)))).toBe('approve all.plan');
 });

@@ -137,7 +137,7 @@ async function showApproved(
     return;
   }
   const { run } = subject;
-  const { plan, approvals, isOwned } = await withoutLeftApprovers(await recordOf(options.home, run), options);
+  const { plan, approvals, isOwned, isOver } = await withoutLeftApprovers(await recordOf(options.home, run), options);
   const record = currentApprovals(approvals).at(-1);
   if (record === undefined)
     throw new KeyferryError('approval-refused', `Run ${run} does not wait for an approval now.`, {
@@ -145,6 +145,8 @@ async function showApproved(
     });
   if (options.json) return await screen.json({ state: 'approved', recorded, run });
   await screen.result(approvalLine(record, plan, screen.styles));
+  // A process that has waited for the signatures may have finished the run by now.
+  if (isOver) return;
   await view.afterSignature(record, { plan, run, isOwned, next: await continuation(run, plan, options) });
 }
 

@@ -157,8 +157,9 @@ async function endWithPlan(command: Command, draft: MigrationDraft, signatures: 
   return { ...ending, plan, progressOf: () => ({ writtenPlan }) };
 }
 
-/** True if the plan leaves keys out until people have answered a question. */
-const hasQuestion = ({ found }: MigrationDraft): boolean => found.obstacles.questions.some(({ isDue }) => isDue);
+/** True if the plan lacks keys or their escrow copies until people have answered a question. */
+const hasQuestion = ({ found, foreseen }: MigrationDraft): boolean =>
+  found.obstacles.questions.some(({ isDue }) => isDue) || foreseen.some(({ kind }) => kind === 'escrow-device');
 
 /** Records the cut-over, checks the devices, and shares the keys that the check has proven. */
 async function check(command: Command, draft: MigrationDraft): Promise<Ending> {

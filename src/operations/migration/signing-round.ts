@@ -117,8 +117,8 @@ export async function takeSignatures(
   const recorded: string[] = [];
   const refusals: KeyferryError[] = [];
   let open = round.texts;
-  for (const { approver, name } of round.texts) {
-    if (!open.some((each) => each.name === name)) continue;
+  for (const { approver, name, text } of round.texts) {
+    if (!open.some((each) => each.text === text)) continue;
     const errors: KeyferryError[] = [];
     for (const file of files.filter((each) => ownerOf(each, names) === name)) {
       const isComplete = await handIn(subject, approver, file, options).catch(refusalOf(file));

@@ -4,7 +4,6 @@ import { dirname, join, relative } from 'node:path';
 import { readMigrationHead } from '../../plan/saved/migration-plan-file.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError, orError } from '../../primitives/errors/or-error.ts';
-import { fileError } from '../../primitives/storage/write-file.ts';
 import { readRequests } from '../../records/approvals/plan-requests.ts';
 import { hasExpired } from '../../records/approvals/statement.ts';
 import type { PlanFile } from '../status/known-runs.ts';
@@ -16,9 +15,10 @@ export async function planFilesIn(folder: string, home: string): Promise<readonl
     const path = relative('.', join(folder, name));
     const head = orError(() => readMigrationHead(path));
     if (head instanceof KeyferryError || head.quorum === 0) continue;
-    const requests = await readRequests({ home, digest: head.digest }, head.approvers).catch(operatorError);
-    const valid = requests instanceof KeyferryError ? [] : requests.filter((each) => !hasExpired(each, Date.now()));
-    plans.push({ path, head, isSigned: valid.some(({ signatures }) => signatures.length >= head.quorum) });
+    const read = await readRequests({ home, digest: head.digest }, head.approvers).catch(operatorError);
+    const requests = read instanceof KeyferryError ? [] : read;
+    const isSigned = requests.some((each) => each.signatures.length >= head.quorum && !hasExpired(each, Date.now()));
+    plans.push({ path, head, isRequested: requests.length > 0, isSigned });
   }
   return plans.sort((one, other) => one.head.createdAt.localeCompare(other.head.createdAt));
 }
@@ -32,7 +32,8 @@ export async function planFilesBeside(files: readonly string[], home: string): P
 function namesIn(folder: string): readonly string[] {
   try {
     return readdirSync(folder);
-  } catch (error) {
-    throw fileError(error, `${folder} cannot be read`);
+  } catch {
+    // The plans only improve a suggestion, so a folder that cannot be listed must not stop a command.
+    return [];
   }
 }

@@ -6,6 +6,8 @@ import type { RunRecord } from './run-record.ts';
 export interface PlanFile {
   readonly path: string;
   readonly head: MigrationPlanHead;
+  /** False if nobody has been asked to sign it, for example because a question was open. */
+  readonly isRequested: boolean;
   /** True if enough approvers have signed a request that has not expired. */
   readonly isSigned: boolean;
 }

@@ -15,13 +15,14 @@ export const needsRun = (kind: TaskKind): boolean => !TASK_KINDS[kind].isStateme
 
 export const isAboutCertificates = (kind: TaskKind): boolean => OF_CERTIFICATES.includes(kind);
 
-/** Returns the newest plan of the wave, or undefined if the tasks that are due need another one. */
+/** Returns the newest plan that the approvers of the wave have got, or undefined if the tasks that are due need another one. */
 export function planOfWave(
   { planFiles = [], records }: KnownRuns,
   migration: FollowedMigration,
   { wave, due }: { readonly wave: string | undefined; readonly due: readonly TaskKind[] },
 ): PlanFile | undefined {
-  const isOwn = ({ head }: PlanFile): boolean =>
+  const isOwn = ({ head, isRequested }: PlanFile): boolean =>
+    isRequested &&
     head.migration === migration.name &&
     head.quorum === migration.choices.quorum &&
     (head.wave === null || head.wave.toLowerCase() === wave?.toLowerCase());
