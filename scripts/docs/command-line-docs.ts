@@ -3,6 +3,7 @@
  * `--json` prints.
  */
 import type { Command } from 'commander';
+import { USUAL_COLUMNS } from '../../src/operations/migration/survey/list-columns.ts';
 import { SURVEY_COLUMNS } from '../../src/operations/migration/survey/survey-csv.ts';
 import { ALL_RUNS_COLUMNS } from '../../src/operations/report/all-runs.ts';
 import { REPORT_COLUMNS } from '../../src/operations/report/csv.ts';
@@ -160,7 +161,7 @@ function csvColumns(): string {
     ['report, report --all', Object.keys(REPORT_COLUMNS)],
     ['report --all, after these columns', Object.keys(ALL_RUNS_COLUMNS)],
     ['report --format mapping', MAPPING_COLUMNS],
-    ['survey --format csv', Object.keys(SURVEY_COLUMNS)],
+    ['survey --format csv', [...Object.keys(SURVEY_COLUMNS), ...USUAL_COLUMNS]],
   ];
   const rows = listed.map(
     ([command, columns]) => `| ${command} | ${columns.map((name) => `\`${name}\``).join(', ')} |`,

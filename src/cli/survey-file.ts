@@ -26,8 +26,8 @@ export async function writeSurvey(screen: Screen, result: SurveyResult, file: Su
   return await writeOutput(path, SURVEY_WRITERS[format](result, screen), (): ExistingFile => {
     if (isListOf(migration, path)) throw listError(`${path} is a list of the migration`);
     if (!beginsWith(path, SURVEY_CSV_START)) return judgeByStart(path, starts[format], Object.values(starts));
-    const comparison = compareSurveyCsv(readRegularFile(path, MAX_CSV_BYTES).toString('utf8'), result.keys);
-    if (comparison === 'edited') throw listError(`Somebody has added waves or columns to ${path}`);
+    const comparison = compareSurveyCsv(readRegularFile(path, MAX_CSV_BYTES).toString('utf8'), result);
+    if (comparison === 'edited') throw listError(`Somebody has added waves, answers or columns to ${path}`);
     return comparison === 'same' ? 'replace' : 'keep-copy';
   });
 }

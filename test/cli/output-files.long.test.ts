@@ -66,11 +66,11 @@ test('the survey says how to write the list of keys, which is sorted and ready f
   expect((await fixture.keyferry('survey')).stdout).toContain('keyferry survey source --to target --out keys.csv');
   expect((await fixture.keyferry(...SURVEY, 'keys.csv')).stderr).toContain('under "keys" in migration.yaml');
   const [heading = '', ...rows] = read(fixture, 'keys.csv').trimEnd().split('\r\n');
-  expect(heading).toMatch(/,concerns,wave$/);
+  expect(heading).toMatch(/,concerns,wave,owner,disposition,decided-by,decision-reason,elsewhere$/);
   expect(rows.map((row) => row.split(',')[0])).toEqual(['pay-9-0001', 'pay-9-0002', 'pay-10-0001', 'pay-10-0002']);
 
   fixture.describe('keys: keys.csv\ninputs: { wrapping_bits: 2048 }');
-  const filledIn = [heading, `${rows[0]}pilot`, rows[1]];
+  const filledIn = [heading, rows[0]?.replace(/,{5}$/, 'pilot$&'), rows[1]];
   const withOwnColumn = [`${heading},Wave`, `${rows[0]},pilot`, `${rows[1]},`];
   for (const lines of [filledIn, withOwnColumn]) {
     fixture.write('keys.csv', lines.join('\n'));
@@ -84,7 +84,7 @@ test('a survey replaces its own file of any format, and loses nothing that peopl
   await fixture.keyferry(...SURVEY, 'survey.html', '--format', 'csv');
   const csv = read(fixture, 'survey.html');
   const [heading = '', first = '', ...others] = csv.trimEnd().split('\r\n');
-  const ofEarlierRelease = [heading.replace(',wave', ''), ...[...others, first].map((row) => row.slice(0, -1))];
+  const ofEarlierRelease = [heading.replace(/,wave.*/, ''), ...[...others, first].map((row) => row.slice(0, -6))];
   for (const untouched of [csv, ofEarlierRelease.join('\r\n')]) {
     fixture.write('survey.html', untouched);
     await fixture.keyferry(...SURVEY, 'survey.html');

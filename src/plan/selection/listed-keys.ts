@@ -5,7 +5,13 @@ import type { Playbook } from '../../playbook/model.ts';
 import type { DecisionKind } from '../../primitives/keys/decision-kinds.ts';
 import { halvesAmong } from '../../primitives/keys/halves.ts';
 import { formsOfKey, formsOfName, formsOfOldest, formsOfShownLabel } from '../../primitives/keys/key-name.ts';
-import { type KeyRecord, type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
+import {
+  isObjectClass,
+  type KeyRecord,
+  type Locator,
+  labelText,
+  locatorName,
+} from '../../primitives/keys/key-record.ts';
 import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { nearest } from '../../primitives/schema/nearest.ts';
@@ -76,6 +82,7 @@ export function listedKeys(
   }
   const [index, former, others] = [indexOf(present, history), indexOf(formerKeys, history), indexOf(objects ?? [])];
   const certificates = new Set(present.filter((_key, at) => keys[at]?.isCertificate));
+  const isAboutKeys = present.every((key) => !isObjectClass(key.class));
   let hasOtherRows = false;
   const found = new Map<string, Listing>();
   const rowsByName = new Map<string, KeyRow>();
@@ -109,6 +116,8 @@ export function listedKeys(
       if (named.length > 0 || row.class === 'public' || isOwned) continue;
     }
     if (key === undefined) {
+      // The list from a survey also has rows for objects that a playbook over keys never reads.
+      if (objects === undefined && isAboutKeys && (row.class === 'certificate' || row.class === 'data')) continue;
       if (matchesOf(row, former).length === 0) refuse(row, () => noMatch(row, present, device));
       continue;
     }
