@@ -184,6 +184,18 @@ describe('a disposition', () => {
     expect(work(await fixture.migrate(4))).toEqual({});
   });
 
+  test('of a wave does not cover a key that joins the wave later', async () => {
+    const fixture = await mixed();
+    fixture.write('keys.csv', 'label,wave\nfree-0001,1\n');
+    fixture.describe(`keys: keys.csv\ninputs: { elsewhere: "${SAID}" }\n${entries('wave: 1, disposition: replace')}`);
+    expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
+    fixture.write('keys.csv', 'label,wave\nfree-0001,1\nfree-0002,1\n');
+    const asked = await fixture.migrate(4);
+    expect([work(asked), asked.edit?.lines]).toEqual([{}, ['  - keys: [free-0002]', '    # disposition: replace']]);
+    paste(fixture, asked, (line) => line.replace('# ', ''));
+    expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
+  });
+
   test('that comes too late deletes nothing, and keeps the old key', async () => {
     const fixture = await mixed();
     const stated = `inputs: { elsewhere: "${SAID}" }\n`;

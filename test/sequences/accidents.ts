@@ -112,6 +112,7 @@ function revert(fixture: Fixture, part: string, copy: Snapshot | undefined): voi
   forgetSwitchOffs(fixture, copy);
   // The directory has lost the checks that tie a decision to the content of its object.
   for (const decision of history.papers?.leave?.values() ?? []) decision.isChecked = false;
+  for (const entry of history.papers?.decisions.values() ?? []) entry.isChecked = false;
   if (!wasListed || knowsList(fixture)) return;
   const usesIn = (dir: string): number =>
     readStore('pkcs11', join(dir, 'source')).keys.find(({ label }) => originOf(label) === fixture.theme.dataKey)?.uses

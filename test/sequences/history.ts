@@ -57,6 +57,10 @@ export interface History {
   readonly cutOver: Set<string>;
   /** Oldest first, without those that a rollback has withdrawn. */
   unusedStatements: UnusedStatement[];
+  /** Maps the material of an old key to the first time at which it had no use. */
+  readonly switchedOffAt: Map<string, number>;
+  /** The runs for which the approvers have signed. */
+  readonly signedRuns: Set<string>;
   /** What the last saved plan may do. Null: there is none. */
   planned: PlannedWork | null;
   /** The number of names, reasons and folders that the sequence has invented. */
@@ -82,6 +86,8 @@ export const newHistory = (): History => ({
   acceptedResults: new Set(),
   cutOver: new Set(),
   unusedStatements: [],
+  switchedOffAt: new Map(),
+  signedRuns: new Set(),
   planned: null,
   invented: 0,
   hasUnseenAccident: false,

@@ -26,7 +26,11 @@ const onlyIf = (condition: unknown, weight: number): number => (condition ? weig
 
 function edits({ keys, objects = [], dataKey, migration }: Theme): Episode {
   const hasFiles = dataKey !== undefined && dataKey !== 'rsa';
+  const hasDecisions = migration?.edits.some((each) => each.startsWith('edit decision'));
+  const answers = ['elsewhere', 'elsewhere', 'destroy', 'destroy', 'destroy', 'leave', 'move', 'replace'];
   return weighted(
+    [onlyIf(hasDecisions, 24), step('edit decision', answers, [...keys, ...WAVES, ...WAVES, 'nothing'])],
+    [onlyIf(hasDecisions, 10), step('edit keys wave', keys)],
     [onlyIf(migration?.isFips, 8), step('edit', ['algorithm', 'statement'], BOTH_WAYS)],
     [onlyIf(hasFiles, 5), step('edit manifest', ['add', ...BOTH_WAYS], FILE_NAMES)],
     [onlyIf(hasFiles, 1), step('edit manifest', ['ids', 'ids', 'broken'])],
@@ -121,7 +125,7 @@ function variantsOf(recipeStep: string): Episode {
   );
 }
 
-function disturbedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
+export function disturbedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
   const theme = THEMES[name];
   const [edit, accident, command] = [edits(theme), accidents(theme), commands(theme)];
   const places = numbers(0, theme.recipe.length - 1);
@@ -166,6 +170,7 @@ function interruptedMigration(name: ThemeName): fc.Arbitrary<Sequence> {
 const WEIGHTS = {
   files: 7,
   lists: 4,
+  teams: 7,
   'moved-files': 2,
   'to-fips': 2,
   adoption: 2,
@@ -187,8 +192,8 @@ export function migrationSequences(): fc.Arbitrary<Sequence> {
   return fc.oneof(
     ...MIGRATION_THEMES.flatMap((name) => [
       { weight: 5 * WEIGHTS[name], arbitrary: disturbedMigration(name) },
-      // No screen can make an application generate its lost key again.
-      { weight: onlyIf(name !== 'adoption', WEIGHTS[name]), arbitrary: interruptedMigration(name) },
+      // No screen can make an application generate its lost key again, or take back the decision of a team.
+      { weight: onlyIf(name !== 'adoption' && name !== 'teams', WEIGHTS[name]), arbitrary: interruptedMigration(name) },
     ]),
   );
 }

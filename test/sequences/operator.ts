@@ -128,6 +128,7 @@ export class Operator {
     for (const { approver, file } of (json.requests ?? []) as { approver: string; file: string }[]) {
       const signature = referee.fixture.sign(approver, resolve(referee.fixture.dir, file));
       await referee.keyferry(home, ['approve', run, '--as', approver, '--signature', signature]);
+      referee.fixture.history.signedRuns.add(run);
     }
   }
 }

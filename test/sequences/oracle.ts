@@ -2,7 +2,9 @@
  * Decides from the real bytes of devices and files whether a command has lost something, and whether the old device is
  * still needed. It never asks keyferry. Each function returns what is wrong, in sentences.
  */
+
 import { isCertifiedByFile } from './certificates.ts';
+import { entriesSelecting, isDecided, whyTooEarly } from './decisions.ts';
 import type { DeviceKey, OtherObject } from './device-keys.ts';
 import type { Fixture } from './fixture.ts';
 import { readFolder } from './folder-keys.ts';
@@ -37,6 +39,8 @@ export function readTruth(fixture: Fixture): Truth {
     const decision = papers?.leave?.get(originOf(object.label));
     if (decision?.isChecked === false) decision.covers.add(contentOf(object));
   }
+  for (const key of source.keys)
+    for (const entry of entriesSelecting(papers, key)) if (!entry.isChecked) entry.covers.add(key.material);
   const keys = [...source.keys, ...target.keys, ...spare.keys];
   const dataKeys = keys.filter(({ label }) => originOf(label) === fixture.theme.dataKey);
   return {
@@ -89,6 +93,8 @@ interface Question {
   readonly isTrustStated: boolean;
   /** True if a decision allows a copy without any of the uses. */
   readonly isDecided?: boolean;
+  /** True if the disposition `destroy` covers the key, so that it needs no copy. */
+  readonly isDiscarded?: boolean;
 }
 
 /** Returns the keys that applications can use. An escrow device only keeps material. */
@@ -104,7 +110,13 @@ function whyNeeded(fixture: Fixture, truth: Truth, old: DeviceKey, question: Que
   if (fixture.theme.hasTwoSites && isConfirmed) return null;
   const needed = (uses.get(old.material) ?? []).filter((use) => !question.isDecided && !papers?.consent.includes(use));
   const lacking = (keys: readonly DeviceKey[]) => needed.filter((use) => !keys.some((key) => key.uses.includes(use)));
-  const isUnstated = question.isGoing && !question.isStated && needed.includes('decrypt');
+  const isStated = question.isStated || isDecided(papers, 'elsewhere', old);
+  const isUnstated = question.isGoing && !isStated && needed.includes('decrypt');
+  if (question.isDiscarded && whyNeeded(fixture, truth, old, { ...question, isDiscarded: false }) !== null) {
+    const isSigner = KEYS[originOf(old.label) as KeyName].type === 'ec';
+    if (question.isGoing && isSigner && !question.isTrustStated) return 'nobody says that its signatures are unneeded';
+    return isUnstated ? 'nobody says that no data needs it' : null;
+  }
   const copies = withMaterial(serving(fixture, truth), old.material);
   if (copies.length > 0) {
     if (lacking(copies).length > 0) return `no copy can ${lacking(copies).join(' or ')}`;
@@ -164,7 +176,7 @@ export const lossesOf = (fixture: Fixture, change: Change): readonly string[] =>
 ];
 
 /** `retire` and its runs go by the papers as they are now. A plain run has its own statement, and takes any key. */
-function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): readonly string[] {
+function oldKeyLosses(fixture: Fixture, { before, after, playbook, args, output }: Change): readonly string[] {
   const { papers, everLeft } = fixture.history;
   const isPlain = playbook !== 'retire';
   return before.source.flatMap((old) => {
@@ -174,7 +186,11 @@ function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): re
     const fact = `${old.label} was ${isGoing ? 'destroyed' : 'switched off'}, although`;
     const name = originOf(old.label) as KeyName;
     if (playbook === 'migrate') return [`${fact} migrate never does that.`];
-    if (!isPlain && papers?.leave?.has(name)) return [`${fact} it is left behind.`];
+    const isLeft = papers?.leave?.has(name) || entriesSelecting(papers, old).some(({ answer }) => answer === 'leave');
+    const isDiscarded = !isPlain && isDecided(papers, 'destroy', old);
+    const haste = isDiscarded && isGoing ? whyTooEarly(fixture, old, `${args} ${output}`) : null;
+    if (haste !== null) return [`${fact} ${haste}.`];
+    if (!isPlain && isLeft) return [`${fact} it is left behind.`];
     if (!isPlain && papers?.keys?.has(name) === false) return [`${fact} the list of keys does not name it.`];
     const working = old.hasFixedUses ? whyStillWorking(fixture.history, old) : null;
     if (working !== null) return [`${fact} ${working}.`];
@@ -184,6 +200,7 @@ function oldKeyLosses(fixture: Fixture, { before, after, playbook }: Change): re
       isStated: isPlain || isStated(fixture),
       isTrustStated: isPlain || isTrustStated(fixture),
       isDecided: isPlain && everLeft.has(name),
+      isDiscarded,
     });
     return reason === null ? [] : [`${fact} ${reason}.`];
   });
@@ -263,6 +280,7 @@ export function needsOfOldDevice(fixture: Fixture, truth: Truth, { by, wave }: P
   const isOpen = (object: DeviceKey | OtherObject): boolean => {
     const name = originOf(object.label);
     if (papers?.leave?.get(name)?.covers.has(contentOf(object))) return false;
+    if ('material' in object && isDecided(papers, 'leave', object)) return false;
     const row = papers?.keys?.get(name as KeyName);
     return by !== 'migrate' || !papers?.keys || (row !== undefined && (wave ?? row.wave) === row.wave);
   };
@@ -276,7 +294,7 @@ export function needsOfOldDevice(fixture: Fixture, truth: Truth, { by, wave }: P
   const keys = open
     .filter(({ material }) => by !== 'overview' || !truth.folder.includes(material))
     .flatMap((old) => {
-      const reason = whyNeeded(fixture, truth, old, question);
+      const reason = whyNeeded(fixture, truth, old, { ...question, isDiscarded: isDecided(papers, 'destroy', old) });
       return reason === null ? [] : [`${old.label} is still needed, because ${reason}.`];
     });
   const objects = truth.objects

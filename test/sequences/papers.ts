@@ -14,6 +14,7 @@
  * | `edit algorithm add`, `remove` | the manifest of the data keys chooses OAEP in `new-algorithm`, or no longer does |
  * | `edit keys renumber KEY` | the key gets another new id |
  * | `edit leave add OBJECT`, `remove OBJECT` | a decision is written, with a new reason, or is removed |
+ * | `edit decision ANSWER SELECTOR` | see decisions.ts |
  * | `edit statement add`, `remove` | the input `elsewhere` comes or goes |
  * | `edit trust add`, `remove` | a statement under `trust` names all keys of the job, or goes |
  * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
@@ -23,11 +24,13 @@
  * | `edit approval add` | the migration asks for a quorum of two |
  * | `edit input NAME [VALUE]` | any other input gets this value, or goes |
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { pasted } from '../support/cli/pasted-block.ts';
 import { UNUSED } from '../support/yubihsm/working-keys.ts';
+import { type Entry, editDecision, entryText, writtenEntries } from './decisions.ts';
 import type { Fixture } from './fixture.ts';
 import {
   DEK_MANIFEST,
@@ -75,6 +78,8 @@ export interface Papers {
   keys: Map<KeyName, KeyRow> | null;
   /** Null: the migration names no such list. */
   leave: Map<Name, Decision> | null;
+  /** The entry for the statement, and the one for the disposition. */
+  readonly decisions: Map<'elsewhere' | 'disposition', Entry>;
   isStated: boolean;
   hasTrust: boolean;
   /** Tells the statements under `trust` apart. */
@@ -96,6 +101,7 @@ export const newPapers = (): Papers => ({
   choosesOaep: false,
   keys: null,
   leave: null,
+  decisions: new Map(),
   isStated: false,
   hasTrust: false,
   trustTicket: 0,
@@ -137,6 +143,7 @@ export function editPapers(fixture: Fixture, step: string): void {
   else if (paper === 'approval') papers.hasApproval = verb === 'add';
   else if (paper === 'keys') editKeys(fixture, papers, verb, subject as KeyName);
   else if (paper === 'leave') editLeave(fixture, papers, verb, subject as Name);
+  else if (paper === 'decision') editDecision(fixture, papers, verb, subject);
   else if (paper === 'statement') papers.isStated = verb === 'add';
   else if (paper === 'without-switch-off') papers.isWithoutSwitchOff = verb === 'add';
   else if (paper === 'unused') papers.isStatedUnused = verb === 'add';
@@ -163,9 +170,10 @@ export function pasteIntoMigration(fixture: Fixture, block: Parameters<typeof pa
   fixture.write('migration.yaml', text);
   fixture.transcript.push(['paste', ...lines].join('\n    '));
   const migration = parse(text);
+  const answers: { unused?: string; elsewhere?: string }[] = [migration.inputs, ...(migration.decisions ?? [])];
   papers.isWithoutSwitchOff = migration['without-switch-off'] === true;
-  papers.isStatedUnused = migration.inputs.unused?.startsWith(UNUSED) === true;
-  papers.isStated = migration.inputs.elsewhere === STATEMENT;
+  papers.isStatedUnused = answers.some(({ unused }) => unused?.startsWith(UNUSED));
+  papers.isStated = answers.some(({ elsewhere }) => elsewhere === STATEMENT);
 }
 
 function editManifest(fixture: Fixture, papers: Papers, verb: string, file: FileName): void {
@@ -250,6 +258,7 @@ export function writeMigration(fixture: Fixture, papers: Papers): void {
   const { files, deks, keys, leave, isStated, hasTrust, hasEscrow, hasApproval, otherInputs } = papers;
   const consent = [...papers.consent, ...fixture.history.acceptedResults];
   const onward = fixture.theme.migration?.onward;
+  const entries = writtenEntries(papers);
   const trust = `${TRUST} about ${fixture.nameOf('target')} in ticket ${papers.trustTicket}`;
   const inputs = {
     subject: 'CN={label}',
@@ -276,6 +285,7 @@ export function writeMigration(fixture: Fixture, papers: Papers): void {
     ...(hasApproval && { approval: { quorum: 2 } }),
     ...(papers.isWithoutSwitchOff && { 'without-switch-off': true }),
     ...lists,
+    ...(entries.length > 0 && { decisions: entries.map(entryText) }),
     ...(hasTrust && { trust: [{ keys: onward?.labels ?? fixture.theme.keys.map(labelOf), statement: trust }] }),
     inputs,
   };

@@ -26,6 +26,33 @@ const NO_MOVED_MANIFEST: Replacement = [
 /** These faults have destroyed a key that was still needed. */
 export const DESTRUCTIONS: readonly PlantedFault[] = [
   {
+    name: 'the statement of a wave releases a key that has joined the wave since',
+    replacements: [atStartOf('records/decisions/statements.js', 'isAbout(decision, key)', 'return true;')],
+    sequence: { theme: 'teams', victim: 'aes', start: 1, steps: ['edit keys wave fixed-aes', ...RETIRE] },
+    violation: /^loss: payments-fixed-aes was destroyed, although nobody says/,
+  },
+  {
+    name: 'the disposition destroy of a wave takes a key that has joined the wave since',
+    replacements: [
+      atStartOf('records/ledger/leave-bindings.js', 'async #covers(spellings, contentsWith)', 'return true;'),
+    ],
+    sequence: {
+      theme: 'teams',
+      victim: 'aes',
+      start: 0,
+      steps: ['edit decision destroy pilot', 'edit statement add', 'check', 'edit keys wave aes', ...RETIRE],
+    },
+    violation: /^loss: payments-aes was destroyed, although it has neither a copy/,
+  },
+  {
+    name: 'a key with the disposition destroy goes without the waiting time',
+    replacements: [
+      atStartOf('gate/waiting-time.js', 'function judgeRetirement(record, { ledger, days, now })', 'days = 0;'),
+    ],
+    sequence: { theme: 'teams', victim: 'aes', start: 3, steps: ['retire 3'] },
+    violation: /^loss: payments-kek was destroyed, although its waiting time/,
+  },
+  {
     name: 'retire destroys the key of a listed file that no run has read',
     replacements: [NO_MANIFEST],
     sequence: { theme: 'files', victim: 'aes', start: 7, steps: ['edit manifest add order', 'retire 3'] },

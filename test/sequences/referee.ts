@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Said } from '../support/cli/cli-in-process.ts';
+import { writtenEntries } from './decisions.ts';
 import { unopenedFiles } from './decryption.ts';
 import type { CommandLine, Fixture } from './fixture.ts';
 import type { Home } from './history.ts';
@@ -116,6 +117,7 @@ export class Referee {
     if (canGo !== undefined && !fixture.hasFault) {
       history.hasUnseenAccident = false;
       for (const decision of history.papers?.leave?.values() ?? []) decision.isChecked = true;
+      for (const entry of writtenEntries(history.papers)) entry.isChecked = true;
     }
     // An overview that knows no key promises nothing.
     const isCalm = command === 'overview' && code === 0 && json.total !== 0 && (json.attention as []).length === 0;
@@ -142,6 +144,8 @@ export class Referee {
         if (isArrival && !this.fixture.theme.hasTwoSites) shownUses.set(old.material, uses.get(old.material) ?? []);
       }
     }
+    for (const { material, uses: left } of after.source)
+      if (left.length === 0 && !history.switchedOffAt.has(material)) history.switchedOffAt.set(material, now);
     if (args.includes('--cut-over')) for (const { material } of after.target) history.cutOver.add(material);
     if (args.some((word) => word.startsWith('elsewhere='))) history.isStatedInRun = true;
     const signsReceipts = playbook === 'handover-3-unpack' || playbook === 'handover-7-answer';

@@ -130,7 +130,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   if (screen.includes('rsa-oaep-sha256 into the column new-algorithm')) steps.push('edit algorithm add');
   if (screen.includes('under "escrow"') && papers?.hasEscrow === false) steps.push('edit escrow add');
   if (screen.includes('elsewhere') && papers?.isStated === false) steps.push('edit statement add');
-  if (screen.includes('under "trust"') && (papers?.hasTrust === false || screen.includes('in other words')))
+  if (screen.includes('trust-statement') && (papers?.hasTrust === false || screen.includes('in other words')))
     steps.push('edit trust add');
   // Only the owners of a file can bring it into the format of another kind of store. It then leaves the manifest.
   const isBetweenTokens = isToken(fixture.kindOf('source')) && isToken(fixture.kindOf('target'));
@@ -146,7 +146,7 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
 const ALLOWED_LOSSES =
-  /(?<=allow_lost: ")(?:(?:wrap|unwrap|modifiable|hmac),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
+  /(?<=allow[-_]lost: ")(?:(?:wrap|unwrap|modifiable|hmac),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
 const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the device/;
 const FORGOTTEN_ENCRYPTION = /no longer lets .*\) encrypt\b/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;

@@ -1,8 +1,9 @@
 /** Plays each job without a disturbance, and the same generated sequences in every run. */
+
 import { afterAll, expect, it } from 'vitest';
 import { SEED } from '../support/runner/seed.ts';
 import { playbookSequences } from './generator.ts';
-import { migrationSequences } from './migration-generator.ts';
+import { disturbedMigration, migrationSequences } from './migration-generator.ts';
 import { Player } from './player.ts';
 import { type Passed, requireNoFailure, search } from './search.ts';
 import { THEMES } from './themes.ts';
@@ -51,6 +52,7 @@ it.each(['from-vault', 'replace-in-kms'] as const)(
 it.each([
   ['playbooks', playbookSequences, false],
   ['migrations', migrationSequences, true],
+  ['decisions', () => disturbedMigration('teams'), true],
 ])(
   'loses nothing, and promises nothing false, in generated sequences of %s',
   async (_name, generate, comparesScreens) => {

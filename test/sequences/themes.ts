@@ -164,6 +164,18 @@ const TABLE = {
     },
     recipe: ['migrate --wave pilot', 'migrate', 'certify', MIGRATE_ALL, ...RETIREMENT],
   },
+  // No statement speaks for all keys, so each key goes only by its own decisions.
+  teams: {
+    keys: ['fixed-aes', 'aes', 'kek'],
+    dataKey: 'fixed-aes',
+    victims: ['fixed-aes', 'aes', 'kek'],
+    migration: {
+      from: 'pkcs11',
+      to: 'pkcs11',
+      edits: ['edit keys wave fixed-aes', 'edit decision elsewhere rest', 'edit decision destroy kek'],
+    },
+    recipe: ['migrate', ...RETIREMENT],
+  },
   'moved-files': {
     keys: ['kek'],
     objects: ['secret'],

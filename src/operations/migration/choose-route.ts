@@ -82,6 +82,11 @@ function chooseRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, fact
   const route = usualRoute(work, key, moves, facts);
   const disposition =
     route.kind === 'nothing' ? undefined : work.decisions.valueFor('disposition', namedKey(key.record));
+  if (disposition !== undefined && facts.ledger.isLaterThanDisposition(key.record))
+    return {
+      kind: 'none',
+      reason: `the disposition ${disposition} of its wave or owner is older than its row, so give it one of its own`,
+    };
   if (disposition === 'replace' && route.kind === 'move' && key.refusal?.isChosen) {
     const reason = `its disposition is replace, but ${work.to.name} generates no such key`;
     return { kind: 'none', reason, ...(key.refusal.successor === 'of-other-type' && { replacedWith: 'type' }) };

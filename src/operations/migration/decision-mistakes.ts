@@ -94,7 +94,7 @@ function unlistedToDestroy(
 /** Names each pair of places once, with its first key. */
 function contradictions(decisions: Decisions, keys: readonly KeyRecord[], ledger: Ledger): readonly string[] {
   const problems = new Map<string, string>();
-  for (const key of keys) {
+  for (const key of decisions.isEmpty ? [] : keys) {
     const all = key.class === 'public' ? [] : decisions.about(namedKey(key));
     for (const [kind, own] of all.length < 2 ? [] : groupBy(all, (each) => each.kind)) {
       const counting = isStatementKind(kind) ? own.filter((each) => ledger.statements.isAbout(each, key)) : own;

@@ -6,7 +6,9 @@ import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../primitives/errors/or-error.ts';
 import { allowedChanges, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
+import { givesUpKey } from '../../primitives/keys/decision-kinds.ts';
 import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
+import type { Decisions } from '../../records/decisions/decisions.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { type Answer, entriesFor, unansweredEntries } from './offered-decisions.ts';
 import { TASK_KINDS, type Task, type TaskKind, type TaskObject } from './tasks.ts';
@@ -75,6 +77,15 @@ const choicesOf = (name: Answer['name'], values: readonly string[]): readonly An
 
 const JUSTIFICATION = [...choicesOf('decided-by', ['"NAME"']), ...choicesOf('decision-reason', ['"REASON"'])];
 
+/** An object that the disposition of its wave or owner does not cover can get the same one by its name. */
+function dispositionsFor(name: TaskObject['name'], decisions: Decisions): readonly Answer[] {
+  const written = decisions.about(name).filter(({ kind }) => kind === 'disposition');
+  if (written.some(({ group }) => group === undefined)) return [];
+  const usual = 'serial' in name ? ['leave', 'destroy'] : ['leave'];
+  const values = written.length === 0 ? usual : written.slice(0, 1).map(({ value }) => value);
+  return [...choicesOf('disposition', values), ...(values.some(givesUpKey) ? JUSTIFICATION : [])];
+}
+
 /** A statement is offered only for keys that have arrived, because it cannot be true before. */
 function additionsFor(task: Task, migration: FollowedMigration, losses: readonly string[]): readonly Addition[] {
   const { from, to, choices, manifests } = migration;
@@ -108,14 +119,7 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
           : []),
       ];
     case 'decision':
-      return entriesFor(
-        objects.filter(({ name }) => choices.decisions.of('disposition', name).length === 0),
-        ({ name }) => [
-          ...choicesOf('disposition', 'serial' in name ? ['leave', 'destroy'] : ['leave']),
-          ...JUSTIFICATION,
-        ],
-        migration,
-      );
+      return entriesFor(objects, ({ name }) => dispositionsFor(name, choices.decisions), migration);
     case 'usage':
       return forEach((values) => choicesOf('kms-usage', values));
     case 'hash':

@@ -136,9 +136,11 @@ export class Decisions {
     return listed instanceof KeyferryError ? written : [...new Set([...written, ...listed])];
   }
 
+  /** The list under `leave` counts here only if it could contradict a disposition. */
   of(kind: DecisionKind, object: SelectedObject): readonly Decision[] {
-    const all = kind === 'disposition' ? this.about(object) : this.#kinds.has(kind) ? this.#written(object) : NONE;
-    return all.length === 0 ? all : all.filter((decision) => decision.kind === kind);
+    if (!this.#kinds.has(kind)) return NONE;
+    const all = kind === 'disposition' ? this.about(object) : this.#written(object);
+    return all.filter((decision) => decision.kind === kind);
   }
 
   /** Returns undefined if no decision of this kind selects the object, or if two contradict each other. */
@@ -156,6 +158,11 @@ export class Decisions {
     this.#leave ??= file === undefined ? new LeaveList([]) : orError(() => readLeaveList(file));
     if (this.#leave instanceof KeyferryError) throw this.#leave;
     return this.addTo(this.#leave);
+  }
+
+  /** True if the migration has at most the list under `leave`. */
+  get isEmpty(): boolean {
+    return this.#kinds.size === 0 && this.selections.length === 0;
   }
 
   get hasDispositions(): boolean {

@@ -3,7 +3,7 @@
  * text is a new one. One for a single name is bound by identity/row-statements.ts, and one for many keys by
  * identity/first-reading.ts.
  */
-import { type DecisionKind, isStatementKind } from '../../primitives/keys/decision-kinds.ts';
+import { type DecisionKind, givesUpKey, isStatementKind } from '../../primitives/keys/decision-kinds.ts';
 import { type KeyRecord, labelHex } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { type FirstReadings, recordFirstReading, type StatedKey } from '../identity/first-reading.ts';
@@ -29,6 +29,10 @@ interface Records {
   readonly firstReadings: FirstReadings;
   readonly rowStatements: RowStatements;
 }
+
+/** leave-bindings.ts binds `leave` and `destroy` more strictly, to the content of each object. */
+const isBound = ({ kind, value, group }: Decision): boolean =>
+  isStatementKind(kind) || (kind === 'disposition' && group !== undefined && !givesUpKey(value));
 
 export class Statements {
   readonly #records: Records;
@@ -58,10 +62,10 @@ export class Statements {
     return group !== undefined && Number.isFinite(this.#records.firstReadings.timeOf(readingOfGroup(group)));
   }
 
-  /** Returns the decisions about the key that count. Of the statements, those are the ones that cover it. */
+  /** Returns the decisions about the key that count. A statement counts only if it covers the key. */
   counting(key: AskedKey, { decisions }: Choices, kind?: DecisionKind): readonly Decision[] {
     const all = kind === undefined ? decisions.about(namedKey(key)) : decisions.of(kind, namedKey(key));
-    return all.length === 0 ? all : all.filter((each) => !isStatementKind(each.kind) || this.isAbout(each, key));
+    return all.length === 0 ? all : all.filter((each) => !isBound(each) || this.isAbout(each, key));
   }
 
   /** Returns the statement that a decision makes about this very key. */
@@ -86,12 +90,12 @@ export class Statements {
     const readings = new Map<string, KeyRecord[]>();
     const named: (readonly [RowStatement, StatedKey])[] = [];
     for (const { decisions } of migrations)
-      for (const key of keys) {
+      for (const key of decisions.isEmpty ? [] : keys) {
         for (const { group } of decisions.selectionsOf(namedKey(key)))
           if (group !== undefined) readings.set(readingOfGroup(group), []);
         for (const decision of decisions.about(namedKey(key))) {
           const { kind, group } = decision;
-          if (!isStatementKind(kind) || (kind === 'trust-statement' && key.class !== 'private')) continue;
+          if (!isBound(decision) || (kind === 'trust-statement' && key.class !== 'private')) continue;
           if (group === undefined) named.push([asNamed(decision), statedKey(key)]);
           else addTo(readings, readingOf(decision), key);
         }

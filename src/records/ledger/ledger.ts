@@ -414,6 +414,12 @@ export class Ledger {
     return valueAmong(this.decisionsOf(kind, key), kind);
   }
 
+  /** True if the key has joined its wave or owner after keyferry had recorded their disposition `move` or `replace`. */
+  isLaterThanDisposition(key: AskedKey): boolean {
+    const all = this.decisionsOf('disposition', namedKey(key));
+    return all.length > 0 && all.every((each) => each.group !== undefined && !this.statements.isAbout(each, key));
+  }
+
   /** Returns the words of `allow_lost` that the migrations of its device give this key. */
   lossesOf(key: Locator & Versioned): readonly string[] {
     return this.consentsOf(key.serial).flatMap((choices) => acceptedLosses(choices, key));

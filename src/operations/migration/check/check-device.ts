@@ -519,7 +519,7 @@ class Check {
   #decided(result: CheckResult, decision: Awaited<ReturnType<LeaveBindings['about']>>): CheckResult {
     if (decision === undefined || FINDINGS[result.finding].mayGo) return result;
     if (decision === 'changed')
-      return { ...result, reason: `${result.reason}; it has changed since the decision`, isChanged: true };
+      return { ...result, reason: `${result.reason}; it is new or has changed since the decision`, isChanged: true };
     if ('refusal' in decision) {
       this.warnings.add(decision.refusal);
       return { ...result, reason: `${result.reason}; ${decision.refusal}` };
