@@ -9,7 +9,7 @@ import { PAGES, textOf } from './page.ts';
 const MAX_WORDS = 60_000;
 const MAX_WORDS_OF_PAGE = 5_000;
 /** The README, the index, the introductions of the reference, and about 35 pages. */
-const MAX_PAGES = 41;
+const MAX_PAGES = 40;
 
 function writtenWords(text: string): number {
   if (text.includes('<!-- Generated from')) return 0;

@@ -162,15 +162,15 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   discarded: {
     text: 'The key has the disposition `destroy`, and nothing else needs it. `keyferry retire` takes it through all three steps.',
-    page: 'docs/8-reference/decisions.md',
+    page: 'docs/8-reference/migration-file.md#decisions',
   },
   unreleased: {
     text: 'The disposition `destroy` waives only the copy. Convert the listed files of the key, or answer the questions that `keyferry migrate` asks about it.',
-    page: 'docs/8-reference/decisions.md',
+    page: 'docs/8-reference/migration-file.md#decisions',
   },
   'other-disposition': {
     text: 'The key has a copy although its disposition is `replace`, or a successor although it is `move`. keyferry deletes neither. Remove the disposition, or delete the new key if nothing uses it yet.',
-    page: 'docs/8-reference/decisions.md',
+    page: 'docs/8-reference/migration-file.md#decisions',
   },
   'in-use': {
     text: 'The audit log shows a use since step 2 of the retirement, or another key has its name now. Stop the application, write a new statement `unused`, and take step 2 again.',
