@@ -10,6 +10,7 @@ import { surveyWithRemarks } from '../../operations/migration/survey/survey-rema
 import { usualMigration } from '../../operations/project/find-project.ts';
 import { USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { listFormat, warnAboutName } from '../output-name.ts';
@@ -49,10 +50,14 @@ export async function survey(
   if (options.out !== undefined) {
     const aboutCopy = await writeSurvey(screen, result, { path: options.out, format: fileFormat, migration });
     await screen.note(`Survey of ${name} written to ${options.out}${aboutCopy}`);
-    if (fileFormat === 'csv' && !options.json && name === migration?.from && migration.keys === undefined)
+    if (fileFormat === 'csv' && !options.json && name === migration?.from && migration.keys === undefined) {
       await screen.note(
         `To use it as your list of keys, fill in the empty columns that you need, such as "wave" and "owner", and name the file under "keys" in ${basename(migration.file)}.`,
       );
+      const file =
+        given.migration === join(given.folder ?? '.', USUAL_MIGRATION) ? '' : ` -m ${quotedPath(given.migration)}`;
+      await screen.next(`migrate --dry-run${file}`);
+    }
     return 0;
   }
   const format = options.format ?? (options.json ? 'json' : 'summary');
