@@ -100,7 +100,7 @@ test('no output for one team names a key or a file of another one, from the pilo
   await fixture.retire(0, 1);
   await fixture.retire(0, 2);
   expect(await pageOf(fixture, '--owner', 'Web team')).toMatch(
-    /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Retirement Switched off \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
+    /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Decisions trust-statement: [^.]*Retirement Switched off \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
   );
   await fixture.retire(4, 3, '--skip-wait');
   await fixture.sign();
@@ -114,10 +114,11 @@ test('no output for one team names a key or a file of another one, from the pilo
   const csv = readFile(fixture, 'evidence/keys.csv').toString();
   expect(csv).toBe((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout);
   const [heading = [], ...rows] = csv
+    .replace(/"[^"]*"/g, '')
     .trimEnd()
     .split('\r\n')
     .map((line) => line.split(','));
-  const cells = rows.map((row) => [row[2], row.at(heading.indexOf('wave') - heading.length), row.at(-1)].join(' '));
+  const cells = rows.map((row) => [row[2], ...['wave', 'owner'].map((name) => row[heading.indexOf(name)])].join(' '));
   expect(new Set(cells)).toEqual(
     new Set([
       ...LIST.trimEnd()
@@ -164,7 +165,7 @@ describe('the page of an owner', () => {
       expect(page).toMatch(new RegExp(`<dt>New</dt><dd><div><code>pkcs11:[^<]*object=${label};`));
     expect(page).toContain('<h1>=&lt;b&gt;Cards&lt;/b&gt;: 230 of 230 keys');
     expect(page).not.toMatch(/<b>Cards|<script|… and \d+ more/);
-    expect(await outputOf(fixture, 'report', '--owner', owner)).toContain(`,'${owner}\r\n`);
+    expect(await outputOf(fixture, 'report', '--owner', owner)).toContain(`,'${owner},\r\n`);
   });
 
   test('says what a key has lost, also after people have accepted that and the old key is destroyed', async () => {
@@ -232,7 +233,7 @@ describe('a filter', () => {
     for (const format of FORMATS)
       expect(await outputOf(fixture, 'report', '--owner', 'Payments', ...format)).not.toMatch(/pay.0001/i);
     expect(await outputOf(fixture, 'report', '--owner', 'Web team')).toMatch(
-      /pay-0001.*,Owner: Web team,.*,Web team\r/,
+      /pay-0001.*,Owner: Web team,.*,Web team,\r/,
     );
   });
 
@@ -266,8 +267,8 @@ describe('a filter', () => {
       items: [{ label: 'pay-0001' }],
     });
     expect(await outputOf(fixture, 'overview')).toContain('found 4 of 8 objects');
-    await fixture.keyferry('check', '--wave', 'main', '--write-leave', 'rest.csv');
-    expect(readFile(fixture, 'rest.csv').toString()).toMatch(/^label,.*\r\npay-0002,.*\r\n$/);
+    await fixture.keyferry('check', '--owner', 'Payments', '--write-leave', 'rest.csv');
+    expect(readFile(fixture, 'rest.csv').toString()).toMatch(/^label,.*\r\nledger-0001,.*\r\n$/);
   });
 
   test('is refused before any device is opened if no list has its name, or if the list cannot be read', async () => {
@@ -319,6 +320,62 @@ test('the page of a plan keeps other waves apart from what stays behind, and the
   await fixture.sign('main.plan');
   await fixture.keyferry('migrate', 'main.plan', '--yes');
   expect(await pageOf(fixture, '--all')).toMatch(/It is for wave main\..*The plan for wave main 1 key/);
+});
+
+test('each decision stands beside its keys, and a destruction without a copy names who has decided it', async () => {
+  const fixture = new MigrationFixture();
+  for (const prefix of ['pay-', 'web-', 'junk-']) await fixture.fill(prefix, 1);
+  fixture.write('keys.csv', 'label,owner\npay-0001,Payments\njunk-0001,Payments\nweb-0001,Web\n');
+  const destroy = '{ keys: [junk-0001], disposition: destroy, decided-by: Security, decision-reason: a test key }';
+  const entries = [destroy, '{ owner: Web, elsewhere: "only sessions, says Bert" }'];
+  const start = 'keys: keys.csv\ninputs: { wrapping_bits: 2048 }\ndecisions:';
+  fixture.describe(`${start} [${entries.join(', ')}]`);
+  await fixture.migrate(4);
+  const asking = await outputOf(fixture, 'overview', '--owner', 'Payments');
+  expect(asking).toContain('junk-0001');
+  expect(asking).not.toMatch(/Web|says Bert/);
+
+  entries.push('{ owner: Payments, elsewhere: "nothing, unlike web-0001, says Anna" }');
+  fixture.describe(`${start}\n${entries.map((entry) => `  - ${entry}\n`).join('')}`);
+  await fixture.migrate(0);
+  const decided = 'destroy, decided by Security: a test key';
+  expect(await outputOf(fixture, 'check', '--explain', 'junk-0001')).toMatch(
+    new RegExp(`Decision in \\S*migration.yaml:\\d+: ${decided}`),
+  );
+  expect(await fixture.json(0, 'check', '--explain', 'pay-0001', '--owner', 'Payments')).toMatchObject({
+    explained: [{ decisions: [{ kind: 'elsewhere', value: 'nothing, unlike …, says Anna' }] }],
+  });
+  const expectDecisions = async (): Promise<void> => {
+    const page = await pageOf(fixture, '--owner', 'Payments');
+    expect(page).toMatch(new RegExp(`junk-0001 aes-256 .* Old \\S+ Decisions ${decided} elsewhere: nothing, unlike …`));
+    expect(page).not.toMatch(/web-0001|says Bert|failed or missing/);
+  };
+  await expectDecisions();
+
+  await fixture.retire(0, 1);
+  await fixture.retire(0, 2);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  fixture.describe('keys: keys.csv');
+  await expectDecisions();
+  expect(await outputOf(fixture, 'report', '--owner', 'Payments', '--json')).not.toContain('web-0001');
+  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  const evidence = textOf(readFile(fixture, 'evidence/report.html').toString());
+  expect(evidence).toContain('2 of 3 keys are on the target, and 3 old keys are destroyed.');
+  expect(evidence).toContain('The destruction of 1 key without a copy was decided by Security.');
+  expect(evidence).toContain(
+    `${decided} 1 junk-0001 elsewhere: nothing, unlike web-0001, says Anna 2 junk-0001, pay-0001`,
+  );
+  expect(evidence).toContain(`1 key: destroyed (${decided})`);
+  expect(readFile(fixture, 'evidence/keys.csv').toString()).toMatch(new RegExp(`junk-0001,.*,Payments,"${decided};`));
+  const { items } = JSON.parse(readFile(fixture, 'evidence/overview.json').toString());
+  expect(items.find(({ label }: { label: string }) => label === 'junk-0001').decisions).toContainEqual({
+    kind: 'disposition',
+    value: 'destroy',
+    by: 'Security',
+    reason: 'a test key',
+  });
 });
 
 test('the picture of a playbook says that it deletes only temporary keys', async () => {

@@ -11,6 +11,7 @@ import {
 import type { ExplainedObject } from '../../operations/report/documents.ts';
 import { count } from '../../primitives/encoding/quantities.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
+import { decisionInWords } from '../../records/plans/decision.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { LABEL, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';
@@ -121,6 +122,10 @@ async function showNeeds(screen: Screen, object: ExplainedObject): Promise<void>
   const heading =
     decision === null ? `${name} ${fate}.` : `${name} is left behind by ${decision.by}: ${decision.reason}`;
   await resultLines(screen, ['', styles.bold(escapeControls(heading))]);
+  for (const each of object.decisions)
+    await screen.result(
+      escapeControls(`Decision${each.place === undefined ? '' : ` in ${each.place}`}: ${decisionInWords(each)}`),
+    );
   const answers = {
     met: paintedCell('met', styles.green),
     open: paintedCell('OPEN', styles.red),

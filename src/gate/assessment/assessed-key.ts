@@ -75,7 +75,7 @@ export class AssessedKey implements Dossier {
 
   /** The decision to destroy the key, whether or not it has a copy. */
   get discard(): Justification | undefined {
-    return discardOf(this.ledger, this.ledgerEntry);
+    return this.isDestroyed ? this.ledgerEntry.discard : discardOf(this.ledger, this.ledgerEntry);
   }
 
   get isDestroyed(): boolean {

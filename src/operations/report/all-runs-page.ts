@@ -12,6 +12,7 @@ import type { DeviceVerdict } from '../status/verdicts.ts';
 import { type AllRuns, allRunsCsv, targetDeviceOf } from './all-runs.ts';
 import { auditSummary, missingChecks, verdictSentences } from './audit-summary.ts';
 import { deviceTable, KEY_COLUMNS, keyRow, simulatedNote } from './html.ts';
+import { decisionTable } from './key-decisions.ts';
 import type { LatestItem } from './latest-items.ts';
 import { html, type Markup } from './markup.ts';
 import { approvalsOfAll, headlineOf, migrationInWords, stagesPicture, WHOLE } from './migration-summary.ts';
@@ -137,6 +138,10 @@ export async function* allRunsPage(all: AllRuns, pageFacts: PageFacts): AsyncIte
       ['How far the migration has come', overview.total === 0 ? '' : stagesPicture(overview)],
       ['The waves that runs have worked on', waves ?? ''],
       ['Who approved what', approvalsOfAll(all, overview)],
+      [
+        'What people have decided about particular keys',
+        all.decisions === undefined ? '' : decisionTable(all.decisions, overview),
+      ],
       ['Keys that did not simply move', exceptionsOf(overview)],
       ['What the owners of applications must change', changes ?? ''],
       ['Devices', devicesOf(records)],

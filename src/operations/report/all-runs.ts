@@ -7,6 +7,7 @@ import { addTo } from '../../primitives/lists-by-key.ts';
 import { targetKeyOf } from '../../records/journal/journal.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Moment } from '../../records/order/moment.ts';
+import { decisionInWords } from '../../records/plans/decision.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import { Exposures } from '../status/exposures.ts';
 import type { FilteredView } from '../status/filtered-view.ts';
@@ -17,7 +18,8 @@ import type { FilterNotice } from '../status/view-filter.ts';
 import { type Checks, checkedPlace } from './checked-places.ts';
 import { type CsvColumns, csvHeading, csvLine, REPORT_COLUMNS, type ReportRow, reportRow } from './csv.ts';
 import { filterField, itemJson, jsonListLines, summaryJson } from './json.ts';
-import { type LatestItem, LatestItems, presentListingOf } from './latest-items.ts';
+import { KeyDecisions } from './key-decisions.ts';
+import { decisionsOfItem, type LatestItem, LatestItems, presentListingOf } from './latest-items.ts';
 import {
   lossesOf,
   type MappedKey,
@@ -47,6 +49,8 @@ export class AllRuns {
   checks: Checks = new Map();
   /** Set if the items are only those of one owner or wave. */
   filter: FilterNotice | undefined;
+  /** Set by `assign`. */
+  decisions: KeyDecisions | undefined;
   #ownership: Ownership | undefined;
   readonly #mapped = new Map<string, MappedKey>();
   /** The rows of keys that have also arrived on another device with the same name. */
@@ -102,6 +106,7 @@ export class AllRuns {
     this.#ownership = ownership;
     if (view !== undefined) this.records.splice(0, Infinity, ...this.records.map((record) => view.record(record)));
     this.latest.assign(ownership, view);
+    this.decisions = new KeyDecisions(ledger, this.latest.all);
     for (const [identity, key] of this.#mapped) {
       const { names, old, arrived } = key;
       const row = ownership.ofRecorded({ locator: old.locator, kcv: null }, arrived, { wave: '', owner: names.owner });
@@ -154,6 +159,7 @@ export const ALL_RUNS_COLUMNS: CsvColumns<LatestItem> = {
   result: resultOf,
   target_device: targetDeviceOf,
   owner: ({ owner }) => owner,
+  decisions: (item) => decisionsOfItem(item).map(decisionInWords).join('; '),
 };
 
 const COLUMNS: CsvColumns<ReportRow & LatestItem> = { ...REPORT_COLUMNS, ...ALL_RUNS_COLUMNS };
@@ -179,6 +185,7 @@ export async function* allRunsJson({ records, unreadable, latest, filter }: AllR
     ...itemJson(item.stored, item.plan),
     ...presentListingOf(item),
     owner: item.owner || undefined,
+    decisions: decisionsOfItem(item),
     result: resultOf(item),
   }));
   yield ']}';

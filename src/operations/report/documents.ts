@@ -307,7 +307,28 @@ export interface ExplainedObject extends Readonly<Record<'label' | 'id' | 'kind'
   readonly mayGo: boolean;
   /** Set if a decision leaves the object behind. It may then go although needs are open. */
   readonly decision: Readonly<Record<'by' | 'reason', string>> | null;
+  /** The decisions that count for the object. */
+  readonly decisions: readonly Decision[];
   readonly needs: readonly ExplainedNeed[];
+}
+
+/** The answer of a person about particular keys. docs/8-reference/decisions.md explains the kinds. */
+export interface Decision {
+  readonly kind:
+    | 'disposition'
+    | 'elsewhere'
+    | 'trust-statement'
+    | 'unused'
+    | 'allow-lost'
+    | 'hmac-hash'
+    | 'kms-usage'
+    | 'subject';
+  readonly value: string;
+  /** Only for the dispositions `leave` and `destroy`: who has decided that. */
+  readonly by?: string | undefined;
+  readonly reason?: string | undefined;
+  /** Where it is written, for example `keys.csv:12`. Absent if it comes from the record of a run or a check. */
+  readonly place?: string | undefined;
 }
 
 /** `text` is the proof, the reason why the need is open, or the cause, in words. src/AUDIT.md lists the names. */

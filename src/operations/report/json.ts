@@ -10,7 +10,7 @@ import type { FilteredRecord } from '../status/filtered-view.ts';
 import { type RunRecord, targetOf, verificationsOf, type WorkSession } from '../status/run-record.ts';
 import type { FilterNotice } from '../status/view-filter.ts';
 import { approvalJson } from './approval-json.ts';
-import type { ReportedItem, RunDocument, StatusDocument } from './documents.ts';
+import type { Decision, ReportedItem, RunDocument, StatusDocument } from './documents.ts';
 import { publicResult } from './guessable.ts';
 import { targetUri } from './target-uri.ts';
 
@@ -37,6 +37,14 @@ export function itemJson(result: StoredItem, plan?: PlanHead): ReportedItem {
     error: stored.error,
   };
 }
+
+export const decisionJson = ({ kind, value, by, reason, place }: Decision): Decision => ({
+  kind,
+  value,
+  by,
+  reason,
+  place,
+});
 
 /** The facts for `summaryJson`. */
 export interface RunSummary

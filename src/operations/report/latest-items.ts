@@ -10,6 +10,7 @@ import { compactLocator, sharedText } from '../../primitives/keys/compact-record
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { hasKeptItsCopy } from '../../records/ledger/run-facts.ts';
+import { type Decision, decisionsIn } from '../../records/plans/decision.ts';
 import { compactItem } from '../../records/plans/digest.ts';
 import { type Listing, ownerColumnIn } from '../../records/plans/key-list.ts';
 import type { PlanItem } from '../../records/plans/model.ts';
@@ -27,7 +28,12 @@ export interface LatestItem extends Membership {
   /** See `shownOutcome`. */
   readonly word: string | null;
   readonly stored: StoredItem;
+  /** Set by a filter, because a statement with `…` in place of a name would no longer be read as one. */
+  readonly decisions?: readonly Decision[];
 }
+
+export const decisionsOfItem = ({ decisions, stored: { item } }: LatestItem): readonly Decision[] =>
+  decisions ?? (item.source.kind === 'key' ? decisionsIn(item.source) : []);
 
 const locatorOf = ({ stored }: LatestItem): Locator =>
   (stored.item.source as Extract<PlanItem['source'], { kind: 'key' }>).record.locator;
@@ -77,7 +83,11 @@ export class LatestItems {
     for (const item of this.all.splice(0)) {
       const { wave, owner } = ownership.ofItem(item.stored.item, item.plan);
       if (view?.filter.shows({ wave, owner }) === false) continue;
-      this.all.push(Object.assign(item, { wave, owner, stored: view?.item(item.stored) ?? item.stored }));
+      const masked = view && {
+        stored: view.item(item.stored),
+        decisions: decisionsOfItem(item).map((each) => view.hidden.decision(each)),
+      };
+      this.all.push(Object.assign(item, { wave, owner }, masked));
     }
   }
 

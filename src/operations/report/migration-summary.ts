@@ -55,7 +55,9 @@ export function headlineOf(overview: Overview): string {
   if (total === 0) return sentence.replaceAll('. ', ', and ');
   const { arrived, finished, decryptOnly, switchedOff, statedUnused, destroyed } = milestones;
   const hasSuccessors = places.keys.some(({ arrival }) => arrival === 'replaced');
-  const lost = places.keys.filter(({ isDestroyed, arrival }) => isDestroyed && arrival === null).length;
+  const lost = places.keys.filter(
+    ({ isDestroyed, arrival, discard }) => isDestroyed && arrival === null && !discard,
+  ).length;
   const failed = counts.needsAttention;
   const endings: readonly (readonly [many: number, one: string, several: string])[] = [
     [lost, 'and # was destroyed without a known copy', 'and # were destroyed without a known copy'],

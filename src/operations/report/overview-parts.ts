@@ -3,8 +3,12 @@
 import type { AssessedKey, Place } from '../../gate/assessment/assessed-key.ts';
 import { locatorDigest, locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { readReason } from '../../records/plans/causes.ts';
+import { decisionInWords } from '../../records/plans/decision.ts';
 import { type Overview, placeWords } from '../status/overview.ts';
 import { PLACES } from '../status/places.ts';
+import type { Decision } from './documents.ts';
+import { decisionJson } from './json.ts';
+import type { KeyDecisions } from './key-decisions.ts';
 import { keyList } from './key-list.ts';
 import { type Content, html, type Markup } from './markup.ts';
 
@@ -34,10 +38,12 @@ export interface PlaceRow {
 }
 
 function keyRow(key: AssessedKey): PlaceRow {
-  const { view, place, decision, objection, outcome } = key;
+  const { view, place, decision, discard, objection, outcome } = key;
   const { label, kind, locator } = view;
-  const reason =
-    place === 'leftBehind' ? `${decision?.by}: ${decision?.reason}` : (outcome?.reason ?? objection?.reason ?? null);
+  const found = outcome?.reason ?? objection?.reason ?? null;
+  const ofDiscard =
+    discard && [decisionInWords({ kind: 'disposition', value: 'destroy', ...discard }), found ?? []].flat().join('; ');
+  const reason = place === 'leftBehind' ? `${decision?.by}: ${decision?.reason}` : (ofDiscard ?? found);
   return {
     key: outcome?.item ?? locatorDigest(locator),
     label,
@@ -100,13 +106,26 @@ export function exceptionsOf(overview: Overview, isListed?: (name: string) => bo
 /** The document of `overview --json`. `carried`: the options that suggested commands repeat. */
 export function overviewJson(
   overview: Overview,
-  options: { readonly items: boolean; readonly carried: string },
+  options: { readonly items: boolean; readonly carried: string; readonly decisions?: KeyDecisions },
 ): object {
   const { total, counts, sentence, knowledge, concerns, next, runs, waitingTimeEnds } = overview;
   const full = (command: string | null): string | null =>
     command === null ? null : `keyferry ${command}${options.carried}`;
   const rows = options.items ? [...placeRows(overview)] : [];
-  const items = rows.map(({ key, label, place, run, kind }) => ({ key, label, place, run, kind }));
+  const decisionsAt = (at: number): readonly Decision[] | undefined => {
+    const { keys, objects } = overview.places;
+    const [key, object] = [keys[at], objects[at - keys.length]];
+    const all = key === undefined ? object && options.decisions?.ofObject(object) : options.decisions?.ofKey(key);
+    return all?.length ? all.map(decisionJson) : undefined;
+  };
+  const items = rows.map(({ key, label, place, run, kind }, at) => ({
+    key,
+    label,
+    place,
+    run,
+    kind,
+    decisions: decisionsAt(at),
+  }));
   return {
     filter: overview.filter,
     runs,

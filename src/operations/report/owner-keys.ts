@@ -12,6 +12,7 @@ import type { FilePlace } from '../../records/ledger/listed-files.ts';
 import { plannedMoment } from '../../records/ledger/run-moments.ts';
 import { rankOf } from '../../records/order/moment.ts';
 import { readReason } from '../../records/plans/causes.ts';
+import { type Decision, decisionInWords } from '../../records/plans/decision.ts';
 import { comparableName } from '../../records/plans/key-list.ts';
 import { isEscrow, type PlanDevice, type PlanItem } from '../../records/plans/model.ts';
 import type { FilteredView } from '../status/filtered-view.ts';
@@ -87,6 +88,10 @@ class OwnerRows {
     return keyLocation(this.#devices.get(locator.serial), locator) || shownName({ locator });
   }
 
+  #inWords(decisions: readonly Decision[] = []): readonly string[] {
+    return [...new Set(decisions.map((decision) => this.#view.hidden.text(decisionInWords(decision))))];
+  }
+
   ofKey(key: AssessedKey): Row {
     const { view, substitute, decision, objection, outcome, place, requestPath } = key;
     const { hidden, ownership, ledger } = this.#view;
@@ -96,13 +101,14 @@ class OwnerRows {
     const notes = item?.notes.filter((_, at) => !item.routineNotes?.includes(at)) ?? [];
     const files = ledger.namesFiles ? ledger.filesOf(view) : [];
     const failure = place === 'needsAttention' || substitute === undefined ? outcome?.reason : undefined;
-    const why = decision ? `${decision.by}: ${decision.reason}` : (objection?.reason ?? readReason(failure).text);
+    const why = decision === undefined ? (objection?.reason ?? readReason(failure).text) : '';
     const masked = (texts: readonly string[]): readonly string[] => texts.flatMap((text) => hidden.text(text) || []);
     return {
       ...ownership.ofKey(view),
       name: shownName(view),
       kind: view.kind,
-      isSpecial: key.isReplaced || lacks.length + files.length > 0 || place === 'needsAttention',
+      isSpecial:
+        key.isReplaced || key.discard !== undefined || lacks.length + files.length > 0 || place === 'needsAttention',
       state: [placeWords(key), ...masked([why])],
       details: [
         ['Old', code(this.#location(view.locator))],
@@ -117,13 +123,15 @@ class OwnerRows {
           'Files',
           files.map((file) => html`${code(here(file.path))} <span class="soft">${FILE_PLACES[file.place]}</span>`),
         ],
+        ['Decisions', this.#inWords(this.#all.decisions?.ofKey(key))],
         ['Retirement', [retirementOf(key, this.#days)]],
       ],
     };
   }
 
-  ofObject({ entry: { serial, object, decision, objection }, place }: PlacedObject): Row {
-    const why = decision === undefined ? (objection?.reason ?? '') : `${decision.by}: ${decision.reason}`;
+  ofObject(placed: PlacedObject): Row {
+    const { place, entry } = placed;
+    const { serial, object, objection } = entry;
     const { kind, id, label } = object;
     const isNamed = kind === 'certificate' || kind === 'public-key' || kind === 'data';
     const old = isNamed ? this.#location({ serial, class: kind, type: 'other', id, label, fingerprint: null }) : '';
@@ -132,8 +140,11 @@ class OwnerRows {
       name: shownObject(object),
       kind,
       isSpecial: false,
-      state: [PLACES[place].name, this.#view.hidden.text(place === 'moved' ? '' : why)],
-      details: [['Old', code(old)]],
+      state: [PLACES[place].name, this.#view.hidden.text(place === 'toDo' ? (objection?.reason ?? '') : '')],
+      details: [
+        ['Old', code(old)],
+        ['Decisions', this.#inWords(this.#all.decisions?.ofObject(placed))],
+      ],
     };
   }
 }

@@ -2,6 +2,7 @@
 import { basename } from 'node:path';
 import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
 import { type Places, placesIn } from '../../gate/assessment/places.ts';
+import type { MigrationEdit } from '../../playbook/migration-edit.ts';
 import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
 import { shownObject } from '../../primitives/keys/other-object.ts';
@@ -95,7 +96,7 @@ export class FilteredView {
   /** A command that suits the shown keys could retire the others too, so the whole migration chooses the next one. */
   #withWholeNext({ migration, tasks }: Standing): Standing {
     const { next } = standingOf(this.#known, migration, { places: this.#all });
-    const isTelling = blockOf(tasks, migration)?.lines.some((line) => this.hidden.text(line) !== line) === true;
+    const isTelling = this.#namesOthers(blockOf(tasks, migration));
     const before = [...(isTelling ? [WITHOUT_BLOCK] : []), ...next.before.map((line) => this.hidden.text(line))];
     return {
       migration,
@@ -106,6 +107,13 @@ export class FilteredView {
       })),
       next: { ...next, before, purpose: `${next.purpose ?? 'go on'} for the whole migration` },
     };
+  }
+
+  /** A block that replaces lines of the file repeats them, also if they are about other keys, owners or waves. */
+  #namesOthers(block: MigrationEdit | undefined): boolean {
+    const { lines = [], replacedLines = 0 } = block ?? {};
+    const isSelecting = (line: string): boolean => replacedLines > 0 && /\b(owner|wave):/.test(line);
+    return lines.some((line) => isSelecting(line) || this.hidden.text(line) !== line);
   }
 
   /** The counts and the state of the result still concern the whole run. */
@@ -131,9 +139,12 @@ export class FilteredView {
   /** Returns an item that is shown, without the names of other keys in its sentences. */
   item(stored: StoredItem): StoredItem {
     const { item, reason, error } = stored;
+    const cells = Object.entries((item.source.kind === 'key' && item.source.columns) || {});
+    const columns = Object.fromEntries(cells.map(([title, text]) => [title, this.hidden.text(text)]));
+    const source = cells.length === 0 ? item.source : { ...item.source, columns };
     return {
       ...stored,
-      item: { ...item, notes: item.notes.map((note) => this.hidden.text(note)) },
+      item: { ...item, source, notes: item.notes.map((note) => this.hidden.text(note)) },
       reason: reason && this.hidden.text(reason),
       error: error && { ...error, message: this.hidden.text(error.message), hint: this.hidden.text(error.hint) },
     };

@@ -3,6 +3,8 @@
  * the reason in a row that is shown can still name any key.
  */
 
+import type { Decision } from '../../records/plans/decision.ts';
+
 const MASK = '…';
 const NAME_CHARACTER = /[\p{L}\p{N}_-]/u;
 /** Such a label, for example `data` or `1`, can also be an ordinary part of a sentence. */
@@ -25,6 +27,11 @@ export class HiddenNames {
   /** For a text that is nothing but a name. */
   name(name: string): string {
     return this.#isHidden.get(name) ? MASK : name;
+  }
+
+  decision(decision: Decision): Decision {
+    const { value, reason } = decision;
+    return { ...decision, value: this.text(value), reason: reason && this.text(reason) };
   }
 
   text(text: string): string {

@@ -10,6 +10,7 @@ import { type Places, placesIn } from '../../gate/assessment/places.ts';
 import { endOfWaitingTime } from '../../gate/assessment/retirement.ts';
 import { WAITING_DAYS } from '../../gate/waiting-time.ts';
 import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { workOf } from '../../records/plans/work.ts';
 import type { Concern } from './concern.ts';
@@ -175,7 +176,15 @@ function keySentences(
       '# old keys are no longer listed by their device, although no run has destroyed them.',
     ),
     ...sentence(counts.destroyed, '# old key was destroyed.', '# old keys were destroyed.'),
+    ...discardSentences(places),
   ];
+}
+
+function discardSentences(places: Places): readonly string[] {
+  const discards = places.keys.flatMap((key) => (key.arrival === null && key.discard) || []);
+  if (discards.length === 0) return [];
+  const deciders = namesAndMore([...new Set(discards.map(({ by }) => by))], 3);
+  return [`The destruction of ${keys(discards.length)} without a copy was decided by ${deciders}.`];
 }
 
 function fileSentences(all: Places['files'], records: readonly RunRecord[]): readonly string[] {

@@ -36,7 +36,7 @@ const ALWAYS = (): boolean => true;
 
 function noteDecisions({ entry, view, result: { decision, discard, removedStatement } }: CheckedKey): void {
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
-  if (discard !== entry.discard) entry.discard = discard;
+  if (entry.destroyed === undefined && discard !== entry.discard) entry.discard = discard;
   const { unused } = entry;
   if (unused !== undefined && unused.by.run === removedStatement) entry.unused = { ...unused, isRemoved: ALWAYS };
 }

@@ -27,7 +27,7 @@ import {
   prevailing,
   rankOf,
 } from '../order/moment.ts';
-import { decidedIn } from '../plans/decision.ts';
+import { decidedIn, decisionsIn } from '../plans/decision.ts';
 import { pinnedDocument } from '../plans/digest.ts';
 import { factLines, isUnwrittenManifest, namedDifferences, onlyCompletesCopy } from '../plans/facts.ts';
 import { namedKey } from '../plans/key-list.ts';
@@ -608,6 +608,10 @@ class RunFacts {
     if (destroyed !== undefined) {
       entry.destroyed = destroyed;
       if (stored.item.lacks !== undefined) entry.lacks = stored.item.lacks;
+      const decisions = stored.item.source.kind === 'key' ? decisionsIn(stored.item.source) : [];
+      const { by, reason = '' } =
+        decisions.find(({ kind, value }) => kind === 'disposition' && value === 'destroy') ?? {};
+      if (by !== undefined) entry.discard = { by, reason };
       this.#ledger.folders.noteDestroyed(entry.locator, this.#record.run);
       this.#ledger.lastingRuns.add(this.#record.run);
     }

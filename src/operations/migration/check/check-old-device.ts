@@ -162,7 +162,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
       objects: checked.objects,
       unusedRows: leave?.unused ?? [],
       lastWarnings: old.description.lastWarnings ?? [],
-      explained: options.explain === undefined ? undefined : await explainedIn(checked, lostUsesIn),
+      explained: options.explain === undefined ? undefined : await explainedIn(checked, ledger, lostUsesIn),
     };
   } finally {
     await opened.close();
@@ -200,13 +200,17 @@ function refuseEmptyStandIn(checked: CheckedDevice, formerSerials: readonly stri
 }
 
 async function explainedIn(
-  { objects, explained }: CheckedDevice,
+  { head, objects, explained }: CheckedDevice,
+  ledger: Ledger,
   lostUsesIn: (object: CheckedObject) => LostUses | undefined,
 ): Promise<readonly ExplainedObject[]> {
-  const { explainedObject } = await import('./explanation.ts');
+  const { decisionsAbout, explainedObject } = await import('./explanation.ts');
   return objects
     .filter((object) => explained.has(object))
-    .map((object) => explainedObject({ object, answers: explained.get(object) }, lostUsesIn(object)));
+    .map((object) => {
+      const decisions = decisionsAbout(object, head.device.serial, ledger);
+      return explainedObject({ object, answers: explained.get(object), decisions }, lostUsesIn(object));
+    });
 }
 
 /** On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss. */

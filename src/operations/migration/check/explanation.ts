@@ -3,24 +3,51 @@ import { type Answer, CAUSES } from '../../../gate/answers.ts';
 import { NEED_NAMES, NEEDS } from '../../../gate/needs.ts';
 import type { Answers } from '../../../gate/verdict.ts';
 import { FINDINGS, type Finding } from '../../../records/ledger/findings.ts';
+import type { Ledger } from '../../../records/ledger/ledger.ts';
 import type { CheckResult, ListedObject } from '../../../records/ledger/records.ts';
-import type { ExplainedNeed, ExplainedObject } from '../../report/documents.ts';
+import type { Decision, ExplainedNeed, ExplainedObject } from '../../report/documents.ts';
+import { decisionJson } from '../../report/json.ts';
+import { nameOfObject } from '../../status/open-objects.ts';
 import { checkRow, type LostUses } from './check-report.ts';
 
 interface Explanation {
   readonly object: ListedObject & { readonly result: CheckResult };
   /** Absent for an object that is no key, and for a key that could not be read. */
   readonly answers: Answers | undefined;
+  readonly decisions?: readonly Decision[];
 }
 
 type Heading = Pick<ExplainedNeed, 'need' | 'title'>;
 
-export function explainedObject({ object, answers }: Explanation, lostUses: LostUses | undefined): ExplainedObject {
+/** Returns the decisions that count for an object of the device with this serial number. */
+export const decisionsAbout = (object: ListedObject, serial: string, ledger: Ledger): readonly Decision[] =>
+  ledger
+    .consentsOf(serial)
+    .flatMap((choices) =>
+      'key' in object ? ledger.statements.counting(object.key, choices) : choices.decisions.about(nameOfObject(object)),
+    )
+    .map(decisionJson);
+
+export function explainedObject(
+  { object, answers, decisions = [] }: Explanation,
+  lostUses: LostUses | undefined,
+): ExplainedObject {
   const { label, name, id, kind, finding, reason, mayGo, decision } = checkRow(object);
   const consent = object.result.lost === undefined ? undefined : lostUses?.text;
   const needs = answers === undefined ? [contentNeed(object.result)] : needsOfKey(answers, consent);
   const decided = decision && { by: decision.by, reason: decision.reason };
-  return { label, ...(name !== undefined && { name }), id, kind, finding, reason, mayGo, decision: decided, needs };
+  return {
+    label,
+    ...(name !== undefined && { name }),
+    id,
+    kind,
+    finding,
+    reason,
+    mayGo,
+    decision: decided,
+    decisions,
+    needs,
+  };
 }
 
 function contentNeed({ finding, reason }: CheckResult): ExplainedNeed {

@@ -60,6 +60,7 @@ function filteredCheck(checked: CheckResult, view: FilteredView): CheckResult {
     unusedRows: [],
     explained: explained?.map((object) => ({
       ...withoutNames(object, hidden),
+      decisions: object.decisions.map((each) => hidden.decision(each)),
       needs: object.needs.map((need) => ({ ...need, text: hidden.text(need.text) })),
     })),
   };

@@ -81,7 +81,10 @@ export async function* migrationFiles({ home, known, all, state, openRun }: Migr
   // The page names the SHA-256 of this list.
   yield { name: 'keys.csv', content: inBlocks(allRunsCsv(all)) };
   all.latest.clear();
-  yield jsonFile(OVERVIEW, { ...overviewJson(overview, { items: true, carried: '' }), ...state });
+  yield jsonFile(OVERVIEW, {
+    ...overviewJson(overview, { items: true, carried: '', decisions: all.decisions }),
+    ...state,
+  });
   yield* checkFiles(home, known);
   for (const seen of known.records) {
     const { record, proof, close } = await openRun(seen.run);
