@@ -569,7 +569,7 @@ async function previewStep(
     }
     applyFindings(draft, stepFindings);
     if (draft.answers === undefined) continue;
-    if (draft.action === 'move') context.grounds?.add(draft.answers);
+    if (draft.action === 'move') context.grounds?.add(draft.answers, draft.isDiscard);
     draft.answers = undefined;
   }
   await noteDifferences(step, askedDrafts, calls, context);

@@ -101,6 +101,7 @@ test('five teams, four waves and two approvers take at most 32 commands and thre
   expect(signedTexts.at(-1)?.replaceAll(/\s+/g, ' ')).toContain(
     'For 4 keys ("tmp-1", "tmp-2", "tmp-3", "tmp-4"): destroy, decided by Security office: test keys from 2019',
   );
+  expect(signedTexts.at(-1)).toContain('This rests on 15 compared keys, 8 successors');
 
   expect(labelsOn('old', CLASS.SECRET_KEY, CLASS.PRIVATE_KEY)).toEqual([]);
   const pairs = [...MOVED_PAIRS, ...REPLACED_PAIRS];
