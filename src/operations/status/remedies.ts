@@ -1,6 +1,6 @@
 /** Gives each task the lines for `migration.yaml` and the command that settle it. */
 
-import { canReencryptFiles } from '../../device/migration-abilities.ts';
+import { canReencryptFiles, canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { type Addition, editOf, type MigrationEdit } from '../../playbook/migration-edit.ts';
 import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -33,6 +33,8 @@ export function withRemedies(tasks: readonly Task[], migration: FollowedMigratio
   // The file can have only one input allow_lost, so each task offers the same one.
   const losses = tasks.flatMap(({ kind, values }) => (LOSSES.includes(kind) ? values.filter(isGeneralLoss) : []));
   const edits = tasks.map((task) => additionsFor(task, migration, losses));
+  const first = tasks.findIndex(({ kind }) => FIRST_QUESTIONS.includes(kind));
+  if (first >= 0) edits[first] = [...(edits[first] ?? []), ...earlyConsent(tasks, migration)];
   // While the manifest is commented out, an active statement would release keys that its files still need.
   const offersManifest = edits.flat().some(({ name }) => name === 'data' || name === 'deks');
   return tasks.map((task, at) => {
@@ -41,6 +43,17 @@ export function withRemedies(tasks: readonly Task[], migration: FollowedMigratio
     );
     return { ...task, edit, ...commandFor(task, how) };
   });
+}
+
+/** People answer these before their keys move. */
+const FIRST_QUESTIONS: readonly TaskKind[] = ['escrow-device', 'successor', 'usage'];
+
+/** The first block offers the consent to the retirement too, which would otherwise cost an edit of its own. */
+function earlyConsent(tasks: readonly Task[], { from, choices }: FollowedMigration): readonly Addition[] {
+  const isOpen = canRetireKeys(from) && !canSwitchOffKeys(from) && !choices.isWithoutSwitchOff;
+  if (!isOpen || tasks.some(({ kind }) => kind === 'working-keys')) return [];
+  const comment = 'lets retire destroy the old keys, although they work until then';
+  return [{ name: WITHOUT_SWITCH_OFF, value: 'true', isChoice: true, comment }];
 }
 
 const LOSSES: readonly TaskKind[] = ['uses', 'lost-restrictions', 'shared-iv', 'old-versions'];

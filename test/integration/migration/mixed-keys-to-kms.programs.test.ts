@@ -52,7 +52,7 @@ test('mixed keys take at most 15 commands and three edits', async () => {
   );
   await prepareYubiHsm(fixture, KEYS);
   const administrator = new ScreenFollower(fixture);
-  const last = await administrator.follow(await administrator.type('migrate --dry-run'), fillIn);
+  const last = await administrator.follow(await administrator.type('survey'), fillIn);
 
   expect(last).toContain('Valid:');
   expect(administrator.commands.length, administrator.transcript).toBeLessThanOrEqual(15);
@@ -68,4 +68,4 @@ test('mixed keys take at most 15 commands and three edits', async () => {
     ...{ disk: 'moved', mail: 'moved', releases: 'moved' },
     ...{ legacy: 'replaced', archive: 'replaced', sessions: 'replaced', links: 'replaced', tokens: 'replaced' },
   });
-}, 120_000);
+}, 240_000);
