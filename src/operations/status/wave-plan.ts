@@ -15,7 +15,7 @@ export const needsRun = (kind: TaskKind): boolean => !TASK_KINDS[kind].isStateme
 
 export const isAboutCertificates = (kind: TaskKind): boolean => OF_CERTIFICATES.includes(kind);
 
-/** Returns the newest plan that the approvers of the wave have got, or undefined if the tasks that are due need another one. */
+/** Returns the newest plan that approvers have got for the wave, or undefined if the due tasks need another one. */
 export function planOfWave(
   { planFiles = [], records }: KnownRuns,
   migration: FollowedMigration,
