@@ -5,6 +5,7 @@ import { isHashGuessed } from '../../../primitives/keys/hmac-hash.ts';
 import { neededUses } from '../../../primitives/keys/idle-uses.ts';
 import { type KeyRecord, locatorName, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
 import { countsAsKey } from '../../../primitives/keys/key-total.ts';
+import { USAGE_COLUMN } from '../../../records/plans/key-list.ts';
 import { isReplaced, type SurveyedKey } from './survey.ts';
 import { type DeviceSurvey, workingKeysOf } from './survey-device.ts';
 
@@ -29,7 +30,7 @@ export function columnsToFill(survey: DeviceSurvey): readonly string[] {
   const keys = survey.keys.filter(({ record }) => countsAsKey(record));
   const pairs = keys.filter(({ record }) => record.class === 'private');
   const targets = survey.targets.map(({ settings }) => conventionsOf(settings));
-  const isForKms = targets.some(({ hasFixedPurpose }) => hasFixedPurpose);
+  const hasFixedPurposes = targets.some(({ hasFixedPurpose }) => hasFixedPurpose);
   const hasFewerUses = targets.some(({ isToken }) => !isToken);
   const mayLose = ({ record, reason }: SurveyedKey): boolean =>
     reason.includes('allow_lost') ||
@@ -39,8 +40,8 @@ export function columnsToFill(survey: DeviceSurvey): readonly string[] {
     subject: pairs.some((key) => getsSuccessor(key) && !survey.certificates.has(locatorName(key.record.locator))),
     unused: workingKeysOf({ source: survey.source, keys }).length > 0,
     'hmac-hash':
-      isForKms && keys.some((key) => isHashGuessed(key.record, getsSuccessor(key) ? 'successor' : 'copy', {})),
-    'kms-usage': isForKms && pairs.some(({ record }) => hasSeveralPurposes(record)),
+      hasFixedPurposes && keys.some((key) => isHashGuessed(key.record, getsSuccessor(key) ? 'successor' : 'copy', {})),
+    [USAGE_COLUMN]: hasFixedPurposes && pairs.some(({ record }) => hasSeveralPurposes(record)),
     'allow-lost': keys.some(mayLose),
   } satisfies Partial<Record<DecisionField, boolean>>;
   return [...USUAL_COLUMNS, ...Object.entries(isAsked).flatMap(([title, isNeeded]) => (isNeeded ? title : []))];
