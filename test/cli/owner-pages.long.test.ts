@@ -108,6 +108,7 @@ test('no output for one team names a key or a file of another one, from the pilo
   await expectOnlyOwnKeys(fixture);
   const page = await pageOf(fixture, '--owner', 'Payments');
   expect(page).toContain('What your team must do or answer Nothing');
+  expect(page).toContain('ledger-0001 aes-256 · wave pilot replaced, old key destroyed');
   expect(page.match(/Destroyed \(step 3 of 3\)/g)).toHaveLength(4);
 
   await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');

@@ -50,6 +50,13 @@ function samenessOf({ kind, isCompared }: Arrival): SameKey {
   return isCompared ? 'yes' : 'unproven';
 }
 
+/** The word `destroyed` alone would make an owner believe that the key is lost. */
+function stateOf(key: AssessedKey): string {
+  const { place, arrival } = key;
+  const isRetired = arrival !== null && (place === 'retired' || place === 'destroyed');
+  return isRetired ? `${arrival}, old key ${placeWords(key)}` : placeWords(key);
+}
+
 function retirementOf(key: AssessedKey, days: number | undefined): string {
   const { isDestroyed, retirement, decision } = key;
   if (isDestroyed) return 'Destroyed (step 3 of 3).';
@@ -109,7 +116,7 @@ class OwnerRows {
       kind: view.kind,
       isSpecial:
         key.isReplaced || key.discard !== undefined || lacks.length + files.length > 0 || place === 'needsAttention',
-      state: [placeWords(key), ...masked([why])],
+      state: [stateOf(key), ...masked([why])],
       details: [
         ['Old', code(this.#location(view.locator))],
         ['New', code(substitute && this.#location(substitute.locator))],
