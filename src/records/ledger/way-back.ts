@@ -113,6 +113,8 @@ function hasReturned(copy: KeyEntry | undefined, original: KeyEntry): boolean {
 
 /** True if the key came from one of these devices, before anything went the other way. */
 export function hasComeFrom(ledger: Ledger, key: Locator, serials: readonly string[]): boolean {
+  // The index of all copies needs much memory, and keys have left the new device in hardly any migration.
+  if (!serials.some((serial) => ledger.devices.has(serial))) return false;
   const origin = ledger.originOf(key);
   if (origin === undefined || !serials.includes(origin.locator.serial)) return false;
   const runsTo = (entry: KeyEntry | undefined, serial: string): readonly string[] =>
