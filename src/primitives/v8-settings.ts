@@ -7,10 +7,10 @@ import { setFlagsFromString } from 'node:v8';
 
 /**
  * By default, V8 lets the memory grow to four times of what is in use before it collects garbage. This makes the factor
- * 1.15 (V8's src/heap/heap-controller.cc). Later releases of Node.js may not know the flag.
+ * 1.05 (V8's src/heap/heap-controller.cc). Later releases of Node.js may not know the flag.
  */
 export function limitHeapGrowth(nodeVersion: string): void {
-  if (/^2[0-4]\./.test(nodeVersion)) setFlagsFromString('--heap-growing-percent=15');
+  if (/^2[0-4]\./.test(nodeVersion)) setFlagsFromString('--heap-growing-percent=5');
 }
 
 /**
