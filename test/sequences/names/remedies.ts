@@ -46,9 +46,10 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
   [/delete (\/\S+) and its \.reencrypted\.json by hand/, discardResult],
-  [/under "trust"|statement about trust/, stateTrust],
+  [/under "trust"|statement about trust|trust-statement/, stateTrust],
   [/in other words|[Tt]ake step 2 again|write a new statement into the input "unused"/, stateAgain],
-  [/column "?elsewhere|input "?elsewhere|statement "elsewhere"/, stateElsewhere],
+  [/unused: "no application has used/, stateAgain],
+  [/column "?elsewhere|input "?elsewhere|statement "elsewhere"|with elsewhere under|elsewhere: "/, stateElsewhere],
   [/correct the clock|make sure that the clock|CHECK THE CLOCK/, correctClock],
 ];
 
