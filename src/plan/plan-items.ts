@@ -14,11 +14,12 @@ import { metaTargetOf } from '../primitives/keys/meta-object.ts';
 import { whyUnrecognised } from '../records/identity/rename-notes.ts';
 import { type ItemCause, NO_CAUSES, type Warning } from '../records/plans/causes.ts';
 import type { KeyList, Listing } from '../records/plans/key-list.ts';
+import { isLostUse } from '../records/plans/lost-uses.ts';
 import { type CountedDifference, itemName, type PlanHead, type PlanItem } from '../records/plans/model.ts';
 import { AMBIGUOUS, type Candidate, decideItems, exposesKeys, PREVIEW_ITEMS } from './decide-items.ts';
 import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
-import { DifferenceCounter, lossesByUsage, lostUseNote } from './forecast/differences.ts';
+import { DifferenceCounter, lostUseNote } from './forecast/differences.ts';
 import { missedHalves, publicKeyNotes, withPublicKeys } from './retirement/public-halves.ts';
 import type { Pin } from './saved/pin.ts';
 import { lacksNamedKey, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
@@ -126,10 +127,11 @@ export async function planItems(
 /** The note is routine, because "Cannot be undone" sums up these losses. */
 function noteLostUses(draft: Draft): void {
   const { action, differences, notes, routineNotes } = draft;
-  const note = action === 'move' ? lostUseNote(differences) : undefined;
-  if (note === undefined) return;
-  routineNotes.push(notes.push(note) - 1);
-  draft.lacks = lossesByUsage(differences).map(({ attribute }) => attribute);
+  if (action !== 'move') return;
+  const lost = differences.filter(isLostUse).map(({ attribute }) => attribute);
+  if (lost.length > 0) draft.lacks = [...new Set(lost)];
+  const note = lostUseNote(differences);
+  if (note !== undefined) routineNotes.push(notes.push(note) - 1);
 }
 
 function planItem({ key, label, problem, place, source }: Candidate, draft: Draft, previous?: PlanItem): PlanItem {

@@ -27,8 +27,6 @@ export interface Addition {
   readonly keys?: readonly string[];
   /** A comment behind these names. */
   readonly about?: string | undefined;
-  /** For `decisions`: true if the line takes the place of this field in an entry with the same names. */
-  readonly replaces?: boolean;
   readonly name: string;
   /** In YAML, on one line. */
   readonly value: string;
@@ -117,23 +115,16 @@ class Draft {
     this.lines.splice(this.#end ?? this.#endOfDocument(), 0, ...fields.map((line) => indent + line));
   }
 
-  /** Replaces the field, if the addition says so. */
   #isInEntry(addition: Addition): boolean {
+    if (!addition.isChoice) return false;
     const list = this.#field('decisions')?.value;
     const names = JSON.stringify(parse(`[${addition.keys?.join(', ')}]`));
     for (const entry of isSeq(list) ? list.items : []) {
       if (JSON.stringify(pairIn(entry, 'keys')?.value) !== names || !isMap(entry) || entry.flow) continue;
-      const field = pairIn(entry, addition.name);
-      if (field !== undefined && addition.replaces) {
-        const { start, end } = this.#spanOf(field);
-        const indent = /^[ -]*/.exec(this.lines[start] ?? '')?.[0] ?? '';
-        this.lines.splice(start, end - start, lineOf(addition, indent));
-        return true;
-      }
       const { start } = this.#spanOf(asPair(entry));
       const end = this.lines.findIndex((line, at) => at > start && /^\s*- |^[^\s#]/.test(line));
       const own = this.lines.slice(start, end === -1 ? undefined : end).map((line) => line.replace(/^[\s#]*/, ''));
-      if (addition.isChoice && own.some((line) => line.startsWith(`${addition.name}: ${addition.value}`))) return true;
+      if (own.some((line) => line.startsWith(`${addition.name}: ${addition.value}`))) return true;
     }
     return false;
   }

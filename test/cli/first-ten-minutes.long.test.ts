@@ -150,7 +150,7 @@ test('the block to paste has no active statement while its manifest is commented
   const { piped } = await aFolder();
   await piped('simulator fill classic --count 1 --nonextractable-share 1');
   const { stdout } = await piped('migrate --yes', 4);
-  expect(stdout).toMatch(/\(the field "data"\)[\s\S]*^# data: [\s\S]*^ {2}# elsewhere: /m);
+  expect(stdout).toMatch(/\(the field "data"\)[\s\S]*^# data: [\s\S]*^ {4}# elsewhere: /m);
   expect(stdout).not.toMatch(/^ *elsewhere:/m);
 });
 

@@ -112,7 +112,10 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
 
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('survey')).stdout), async (screen) => {
     newcomer.paste(screen);
-    if (screen.includes('It needs two approvers'))
+    if (
+      screen.includes('It needs two approvers') &&
+      readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').includes('# approvers:')
+    )
       newcomer.edit(
         'devices.yaml',
         /# approvers:[\s\S]*/,

@@ -44,7 +44,7 @@ test('32 bytes move with a guess that keeps the old key, and other lengths wait 
   ]);
   fixture.describe(lines());
   const { stdout } = await fixture.keyferry('migrate', '--yes');
-  expect(stdout).toContain('hmac_hash: sha256');
+  expect(stdout).toContain('hmac-hash: sha256');
   expect(await fixture.labels('target')).toEqual(['usual']);
   expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'guessed-hash': 1 } });
 

@@ -70,8 +70,8 @@ test('the evidence has what people have said, and warns that AWS KMS cannot read
   expect(attention).toMatch(/^What needs attention<\/h2>\s*<div class="attention none">Nothing\.<\/div>\s*$/);
   expect(read('report.html')).toMatch(/<h2>Notes<\/h2>\s*.*gets alias\//);
   expect(read('keys.csv').match(/,disk-0001,.*/g)).toEqual([
-    expect.stringMatching(/,moved,spare$/),
-    expect.stringMatching(/,moved,target$/),
+    expect.stringMatching(/,moved,spare,/),
+    expect.stringMatching(/,moved,target,/),
   ]);
 });
 

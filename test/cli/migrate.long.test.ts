@@ -270,7 +270,7 @@ describe('a migration', () => {
     const result = await fixture.migrate(4);
     expect([work(result), result.waitingFor]).toEqual([
       { move: 3, replace: 1 },
-      expect.arrayContaining([{ what: 'uses', text: expect.stringContaining('allow_lost') }]),
+      expect.arrayContaining([{ what: 'uses', text: expect.stringContaining('allow-lost') }]),
     ]);
   });
 

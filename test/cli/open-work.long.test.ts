@@ -20,7 +20,7 @@ const kindsOf = ({ openWork = [] }: Partial<MigrationDocument>): string[] => ope
 const screenOf = async (fixture: MigrationFixture, ...args: string[]): Promise<string> =>
   (await fixture.keyferry(...args)).stdout;
 
-test('a block that nobody has filled in is refused, and lets no key go', async () => {
+test('a block that nobody has filled in does not count, and lets no key go', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('fixed-', 1, { isExportable: false });
   await fixture.fill('sign-', 1, { type: 'ec-p256', isExportable: false });
@@ -35,18 +35,19 @@ test('a block that nobody has filled in is refused, and lets no key go', async (
     fixture.write('migration.yaml', pasted(before, { ...block, lines: block.lines.map(fillIn) }));
     return await fixture.keyferry('migrate', '--yes');
   };
-  expect(await pasteWith('elsewhere')).toMatchObject({ code: 2, stderr: expect.stringContaining('placeholder') });
-  const { code, stdout } = await pasteWith('statement');
-  expect([code, lastBlockOn(stdout)]).toEqual([4, undefined]);
-  expect(stdout).toContain('does not count, because it still has the placeholder "NAME"');
+  for (const filled of ['elsewhere', 'statement']) {
+    const { code, stdout } = await pasteWith(filled);
+    expect([code, lastBlockOn(stdout)]).toEqual([4, undefined]);
+    expect(stdout).toContain('does not count, because it still has the placeholder');
+  }
 });
 
-test('the plan of a pilot names what the later waves will ask for, and its file keeps that', async () => {
+test('the plan of a pilot names what its own keys will ask for, and its file keeps that', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pilot-', 1);
   await fixture.fill('fixed-', 1, { isExportable: false });
   await fixture.fill('sign-', 1, { type: 'ec-p256', isExportable: false });
-  fixture.write('keys.csv', 'label,wave\npilot-0001,pilot\nfixed-0001,main\nsign-0001,main\n');
+  fixture.write('keys.csv', 'label,wave\npilot-0001,main\nfixed-0001,pilot\nsign-0001,pilot\n');
   fixture.describe('keys: keys.csv\napproval: { quorum: 2 }');
   const plan = await fixture.json<MigrationDocument>(0, 'migrate', '--wave', 'pilot', '--out', 'pilot.plan');
   expect(kindsOf(plan)).toEqual(['signatures', 'certificates', 'data', 'trust', 'destruction']);

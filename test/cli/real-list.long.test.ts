@@ -24,7 +24,7 @@ test('an object that no list names is named, and moves with its wave once it has
   fixture.describe(`keys: keys.csv\n${QUICK}`);
   fixture.write('keys.csv', 'label,wave\nkey-0001,pilot\nkey-0002,rest\n');
   const { unlisted } = await fixture.migrate(0, '--wave', 'pilot', ...ALL);
-  expect(unlisted).toEqual({ count: 1, text: expect.stringMatching(/\(config\).* keys\.csv.* under "leave"/) });
+  expect(unlisted).toEqual({ count: 1, text: expect.stringMatching(/\(config\).* keys\.csv.* disposition "leave"/) });
 
   fixture.write('keys.csv', 'label,wave\nkey-0001,pilot\nkey-0002,rest\nconfig,rest\n');
   const pilot = await fixture.migrate(0, '--wave', 'pilot', ...ALL);

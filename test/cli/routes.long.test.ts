@@ -130,7 +130,10 @@ test('the offered successor lets the old device go, and needs no escrow copy', a
   await fixture.fill('short-', 1, { type: 'aes-128' });
   fixture.describe(`inputs: { ${STATEMENTS} }`);
   const { runs, waitingFor } = await fixture.migrate(3);
-  expect([runs, waitingFor]).toMatchObject([[], [{ text: expect.stringContaining('also_extractable: true') }]]);
+  expect([runs, waitingFor]).toMatchObject([
+    [],
+    [{ text: expect.stringContaining('{ keys: [short-0001], disposition: replace }') }],
+  ]);
 
   fixture.describe(`inputs: { ${STATEMENTS}, also_extractable: true, allow_lost: "sign,verify,wrap,unwrap" }`);
   const offer = expect.objectContaining({ what: 'successor' });

@@ -139,6 +139,7 @@ test('the screens follow a renamed device, and a key that somebody deletes after
   const before = `${fixture.dir}/source-before`;
   cpSync(join(fixture.dir, 'simulated/source'), before, { recursive: true });
   await fixture.fill('late-', 1);
+  fixture.describe(lines.replace('all have moved', 'both have moved'));
   await fixture.migrate(0);
   await fixture.retire(0, 2);
   expect((await fixture.keyferry('overview')).stdout).toContain('2 old keys still work');

@@ -144,7 +144,7 @@ describe('a plan that two people have signed', () => {
       ['keys.csv', LIST.replace('pay-0002,,pilot,\n', ''), 'keys.csv no longer has the row of pay-0002'],
       ['migration.yaml', description.replace('quorum: 2', 'quorum: 1'), 'the quorum was 2, and is 1'],
       ['migration.yaml', description.replace('2048', '3072'), 'the input wrapping_bits was 2048, and is 3072'],
-      ['migration.yaml', `${description}leave: leave.csv\n`, 'Bert Kamp now leaves pay-0002 behind'],
+      ['migration.yaml', `${description}leave: leave.csv\n`, 'pay-0002: Bert Kamp now leaves it behind'],
     ] as const) {
       const before = read(fixture, file);
       fixture.write(file, text);

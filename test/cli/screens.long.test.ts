@@ -48,7 +48,9 @@ test('a plan begins with what cannot be undone, and a terminal shows the routine
   const second = await onTerminal(fixture, 'retire', '--step', '2', '--yes');
   expect(second).toMatch(/5 {2}only decrypt.*3 keys will be switched off.*2 keys have no use left.*3 switched off/s);
   const third = ['retire', '--step', '3', '--skip-wait', '--dry-run'];
-  expect(await onTerminal(fixture, ...third)).toMatch(/Nobody has said what else is encrypted.*under inputs/s);
+  expect(await onTerminal(fixture, ...third)).toMatch(
+    /Nobody has said what else is encrypted.*decisions:.*elsewhere:/s,
+  );
   expect(await onTerminal(fixture, ...third, '-i', 'elsewhere=no backups, says Anna')).toMatch(
     /^Migration.*\nCannot be undone: THIS DESTROYS/,
   );

@@ -34,7 +34,7 @@ test('a user that the new cluster lacks keeps the old keys until somebody consen
   const result = await fixture.migrate(3);
   expect([work(result), waits(result)]).toEqual([{ move: 3 }, ['uses']]);
   const { code, stdout } = await fixture.keyferry('check');
-  expect([code, stdout]).toEqual([5, expect.stringMatching(/not shared with the user app.*allow_lost: "user:app"/s)]);
+  expect([code, stdout]).toEqual([5, expect.stringMatching(/not shared with the user app.*allow-lost: "user:app"/s)]);
   await fixture.keyferry('retire', '--yes', '--step', '1');
   expect(await fixture.labels('source', 'key.label.startsWith("shared-") && key.encrypt')).toHaveLength(2);
   expect(await fixture.json(0, 'check', '-i', 'allow_lost=user:App')).toMatchObject({ canGo: true });

@@ -44,7 +44,7 @@ test('the block to paste has the consents with which blocked keys move', async (
   const fixture = await withHmacKeys([hmacKey], simulated('target', 'cloudhsm'));
   await fixture.fill('web-', 1, { type: 'ec-p256' });
   fixture.describe(QUICK);
-  const offered = ['  # without_certificates: true', '  # allow_lost: "hmac-type"'];
+  const offered = ['  # without_certificates: true', 'decisions:', '  - keys: [mac]', '    # allow-lost: "hmac-type"'];
   expect((await fixture.migrate(3, '--dry-run')).edit?.lines).toEqual(offered);
   const { edit, next } = await fixture.migrate(3);
   expect([edit?.lines, next]).toEqual([offered, 'keyferry migrate']);

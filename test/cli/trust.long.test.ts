@@ -146,11 +146,11 @@ test('placeholders and statements for all keys of a migration are refused', asyn
     return stderr;
   };
   for (const command of ['check', 'migrate', 'retire'])
-    expect(await refusal(command, '-i', `trust=${SAID}`)).toContain('trust: [{ keys:');
+    expect(await refusal(command, '-i', `trust=${SAID}`)).toContain('decisions: [{ keys: [LABEL], trust-statement:');
   expect(await refusal('check', 'source', 'target', '-i', 'trust=says NAME')).toContain('placeholder');
   expect(await refusal('run', 'retire-keys-1-stop-encrypting', '--yes', '-i', 'trust=TODO')).toContain('placeholder');
   fixture.describe(`inputs: { trust: "${SAID}" }`);
-  expect(await refusal('check')).toContain('trust: [{ keys:');
+  expect(await refusal('check')).toContain('decisions: [{ keys: [LABEL], trust-statement:');
   fixture.describe('trust: [{ keys: [ksk], statement: "REASON, says NAME" }]');
   expect(await refusal('check')).toContain('placeholder');
 });

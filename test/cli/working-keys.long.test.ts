@@ -177,7 +177,7 @@ describe('the consent and the statement', () => {
     expect(await fixture.retire(0, 1)).toMatchObject({ runs: [], standing: { inUse: 0, working: 2 } });
     for (const input of [[], ['-i', 'unused=since DATE, says NAME'], ['-i', 'unused=no']]) {
       const result = await fixture.retire(4, 2, ...input);
-      expect([result.runs, result.openWork?.map(({ what }) => what)]).toEqual([[], ['unused']]);
+      expect([result.runs, result.openWork?.map(({ what }) => what)]).toEqual([[], ['unused', 'last-statement']]);
     }
     expect((await fixture.retire(4, 3, '-i', 'elsewhere=nothing')).runs).toEqual([]);
   });

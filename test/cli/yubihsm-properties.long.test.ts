@@ -277,7 +277,7 @@ async function play({ put, loses = {}, stays = [] }: Sample, target: Target): Pr
   describe([]);
   const words = loses[target] ?? [];
   const plan = await migrate('--dry-run', '--allow-plaintext');
-  const offered = /allow_lost: \\"([\w,-]+)/.exec(JSON.stringify(plan))?.[1]?.split(',') ?? [];
+  const offered = /allow-lost: \\"([\w,-]+)/.exec(JSON.stringify(plan))?.[1]?.split(',') ?? [];
   expect(offered).toEqual(words);
   if (words.length > 0) {
     await migrate(...OPTIONS);

@@ -44,6 +44,9 @@ export function earlierDecision(
 /** True if the last check has refused a statement about trust that names the key. */
 export const hasVoidTrust = (ledger: Ledger, key: Key): boolean => ledger.find(key)?.hasAmbiguousName === true;
 
+/** True if a step 2 has recorded a statement that the key is unused, even if it no longer counts. */
+export const wasStatedUnused = (ledger: Ledger, key: Key): boolean => ledger.find(key)?.unused !== undefined;
+
 /** Returns when step 2 has taken the key out of service, in milliseconds since the epoch. */
 export const retiredAt = (ledger: Ledger, key: Key): number | undefined => outOfService(ledger.find(key))?.at;
 

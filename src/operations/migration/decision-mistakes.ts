@@ -1,5 +1,5 @@
 /** Compares the decisions of a migration with the objects of its old device, before any of them counts. */
-import { hasVoidTrust } from '../../gate/assessment/recorded.ts';
+import { hasVoidTrust, wasStatedUnused } from '../../gate/assessment/recorded.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isStatementKind } from '../../primitives/keys/decision-kinds.ts';
@@ -103,6 +103,8 @@ function contradictions(decisions: Decisions, keys: readonly KeyRecord[], ledger
       if (one === undefined || other === undefined || kind === 'allow-lost') continue;
       if (kind === 'trust-statement' && mayDiffer(counting, decisions.selectionsOf(namedKey(key)), key, ledger))
         continue;
+      // A logged use refutes the statement that step 2 has recorded, and another one takes its place.
+      if (kind === 'unused' && wasStatedUnused(ledger, key)) continue;
       const places = `${one.place} and ${other.place}`;
       const problem = `${places} give ${shownName(key)} different values under ${kind}: "${one.value}" and "${other.value}"`;
       if (!problems.has(`${places} ${kind}`)) problems.set(`${places} ${kind}`, problem);

@@ -3,14 +3,14 @@
 import { listedName } from '../../plan/selection/listed-keys.ts';
 import { isConverting } from '../../playbook/stages.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
-import { groupBy } from '../../primitives/lists-by-key.ts';
+import { shownName } from '../../primitives/keys/key-record.ts';
 import { causeIn } from '../../records/plans/causes.ts';
 import { decidedIn } from '../../records/plans/decision.ts';
-import { namedSuccessorIn } from '../../records/plans/key-list.ts';
-import { isLostUse } from '../../records/plans/lost-uses.ts';
+import { namedKey, namedSuccessorIn } from '../../records/plans/key-list.ts';
 import type { Plan, PlanItem } from '../../records/plans/model.ts';
-import { consentTasks, lossTasks, sharedIvTasks } from '../status/command-tasks.ts';
-import type { Task } from '../status/tasks.ts';
+import { consentTasks, sharedIvTasks } from '../status/command-tasks.ts';
+import { NAMED_OBJECTS, tasksFor } from '../status/open-work.ts';
+import type { Task, TaskObject } from '../status/tasks.ts';
 import type { Stage } from './stage.ts';
 import type { GivenConsents } from './stage-status.ts';
 import { amountOf, awaitsRecipient, expectsWork, type StageStatus, willExpose } from './stage-status.ts';
@@ -20,6 +20,8 @@ export class StageTasks {
   readonly #escrowed = new Set<string>();
   readonly #allowedLosses: readonly string[];
   readonly #lost = new Set<string>();
+  /** The first keys that will lose uses without a consent. */
+  readonly #weakenedKeys: TaskObject[] = [];
   readonly #sharedIvs: string[] = [];
   #weakened = 0;
   /** The number of keys whose named successors exist, so that the plans adopt them. */
@@ -35,18 +37,16 @@ export class StageTasks {
       if (action === 'move' && source.kind === 'key') this.#escrowed.add(listedName(source.record.locator));
     this.adopting += items.filter(isAdopting).length;
     // No application uses the copies on the escrow device.
-    const differences = name === 'escrow' ? [] : (head.differences ?? []);
-    const accepting = (use: string): number =>
-      items.filter(({ source }) => source.kind === 'key' && lossesIn(decidedIn(source, 'allow-lost')).includes(use))
-        .length;
-    const losses = differences.filter(
-      (each) =>
-        isLostUse(each) && !this.#allowedLosses.includes(each.attribute) && accepting(each.attribute) < each.count,
-    );
-    for (const { attribute } of losses) this.#lost.add(attribute);
-    // Each key is in one group, and counts once however many uses it loses.
-    for (const group of groupBy(losses, ({ usage, allLost }) => `${usage}/${allLost}`).values())
-      this.#weakened += Math.max(...group.map(({ count }) => count));
+    for (const { source, lacks = [] } of name === 'escrow' ? [] : items) {
+      if (source.kind !== 'key' || lacks.length === 0) continue;
+      const accepted = [...this.#allowedLosses, ...lossesIn(decidedIn(source, 'allow-lost'))];
+      const values = lacks.filter((use) => !accepted.includes(use));
+      for (const use of values) this.#lost.add(use);
+      if (values.length === 0) continue;
+      this.#weakened += 1;
+      const object = { name: namedKey(source.record), label: shownName(source.record), hasArrived: false, values };
+      if (this.#weakened <= NAMED_OBJECTS) this.#weakenedKeys.push(object);
+    }
   }
 
   /** Takes the keys out of a foreseen task for which the plans do that task. `certified` has their `listedName`. */
@@ -61,7 +61,7 @@ export class StageTasks {
 
   /** After the runs, the check names the uses that are really lost. */
   get futureLosses(): readonly Task[] {
-    return lossTasks(this.#weakened, [...this.#lost]);
+    return tasksFor('uses', this.#weakenedKeys, { isDue: false, count: this.#weakened, values: [...this.#lost] });
   }
 }
 

@@ -16,9 +16,6 @@ export const signaturesTask = (...remarks: readonly string[]): Task => newTask('
 
 export const unlistedTasks = (objects: readonly TaskObject[]): readonly Task[] => tasksFor('unlisted', objects);
 
-export const lossTasks = (count: number, lostUses: readonly string[]): readonly Task[] =>
-  lostUses.length === 0 ? [] : [newTask('uses', { isDue: false, count, values: lostUses })];
-
 /** `words` has the consent that each blocked file needs. */
 export const sharedIvTasks = (words: readonly string[]): readonly Task[] =>
   words.length === 0 ? [] : [newTask('shared-iv', { count: words.length, values: [...new Set(words)] })];

@@ -106,9 +106,13 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
   const arrived = objects.filter(({ hasArrived, isToDestroy }) => hasArrived || isToDestroy);
   const forEach = (answersOf: (values: readonly string[]) => readonly Answer[]): readonly Addition[] =>
     entriesFor(objects, ({ values = task.values }) => answersOf(values), migration);
-  const statementAbout = (name: keyof typeof STATEMENTS, asked: readonly TaskObject[]): readonly Addition[] => {
+  const statementAbout = (
+    name: keyof typeof STATEMENTS,
+    asked: readonly TaskObject[],
+    text?: string,
+  ): readonly Addition[] => {
     const open = asked.filter((object) => unansweredEntries(name, [object], migration).length === 0);
-    return entriesFor(open, () => [{ name, value: STATEMENTS[name] }], migration);
+    return entriesFor(open, () => [{ name, value: text ?? STATEMENTS[name] }], migration);
   };
   switch (task.kind) {
     case 'escrow-device':
@@ -171,11 +175,9 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
     }
     case 'working-keys':
       return choices.isWithoutSwitchOff ? [] : [{ name: WITHOUT_SWITCH_OFF, value: 'true', isChoice: true }];
-    case 'in-use': {
-      const answer = { name: 'unused', value: '"the last application was stopped on DATE, says NAME"' } as const;
-      const asked = task.values.length === 0 ? [] : objects;
-      return entriesFor(asked, () => [answer], migration).map((addition) => ({ ...addition, replaces: true }));
-    }
+    case 'in-use':
+      if (task.values.length === 0) return [];
+      return statementAbout('unused', objects, '"the last application was stopped on DATE, says NAME"');
     case 'unused':
       return statementAbout('unused', objects);
     case 'last-statement':

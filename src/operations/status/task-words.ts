@@ -120,7 +120,8 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'not-retired': (task, { from }) =>
     `"${from.name}" is still needed for ${which(task, 'key')}, which retire leaves alone. Repeat retire for ${them(task)} later.`,
   'working-keys': workingKeys,
-  'in-use': (task, { from }) => `An application may still use ${which(task, 'key')} on "${from.name}".`,
+  'in-use': (task, migration) =>
+    `An application may still use ${which(task, 'key')} on "${migration.from.name}".${unansweredEntry('unused', task, migration) ?? ''}`,
   unused: (task, migration) =>
     `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the statement "unused", which step 2 records.${waysToState('unused', task, migration)}`,
   unidentified: (task) =>
@@ -261,7 +262,7 @@ function uselessStatement(kind: StatementKind, { objects }: Task, { choices }: F
   if (!text) return '';
   const why = whyNoStatementOf(kind, text);
   return why === null
-    ? ' The present statement does not cover keys that are newer than it. Ask their owners, and write a new one.'
+    ? ' The present statement does not cover keys that are newer than it. Ask their owners, and write a new one in other words.'
     : ` The present text under "${kind}" does not count, because ${why}.`;
 }
 

@@ -65,7 +65,11 @@ export class Statements {
   /** Returns the decisions about the key that count. A statement counts only if it covers the key. */
   counting(key: AskedKey, { decisions }: Choices, kind?: DecisionKind): readonly Decision[] {
     const all = kind === undefined ? decisions.about(namedKey(key)) : decisions.of(kind, namedKey(key));
-    return all.length === 0 ? all : all.filter((each) => !isBound(each) || this.isAbout(each, key));
+    const covering = all.length === 0 ? all : all.filter((each) => !isBound(each) || this.isAbout(each, key));
+    // After a logged use, step 2 needs a new statement, which the screen adds below the earlier ones.
+    const unused = covering.filter((each) => each.kind === 'unused');
+    const newest = unused.findLast(({ group }) => group === undefined) ?? unused.at(-1);
+    return unused.length < 2 ? covering : covering.filter((each) => each.kind !== 'unused' || each === newest);
   }
 
   /** Returns the statement that a decision makes about this very key. */

@@ -35,7 +35,7 @@ import { isEscrow, migrationOf, type PlanDevice, type PlanHead, type PlanStepLin
 import { rewritesRequests } from '../plans/rewriting.ts';
 import { workOf } from '../plans/work.ts';
 import { addArrival } from './arrival-facts.ts';
-import type { Consent } from './current-migration.ts';
+import type { Choices, Consent } from './current-migration.ts';
 import { isOff, type KeyEntry, viewOf } from './entry.ts';
 import {
   type Arrival,
@@ -143,12 +143,9 @@ function removalFrom(ledger: Ledger, plan: PlanHead, key?: KeyEntry): () => bool
     const own = ledger.migrations.filter((migration) => migration.name === name);
     // People can rename their migration.
     const all = own.length > 0 ? own.flatMap(({ choices }) => choices ?? []) : ledger.choicesOf(serial);
-    return (
-      all.length > 0 &&
-      all.every(
-        ({ unused, decisions }) => (unused ?? (key && decisions.valueFor('unused', namedKey(key)))) === undefined,
-      )
-    );
+    const isStated = ({ unused, decisions }: Choices): boolean =>
+      unused !== undefined || (key !== undefined && decisions.of('unused', namedKey(key)).length > 0);
+    return all.length > 0 && !all.some(isStated);
   };
 }
 

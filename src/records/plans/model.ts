@@ -51,8 +51,8 @@ export interface PlanItem {
   /** For a key that cannot be switched off: the statement that no application uses it. */
   readonly unused?: string;
   /**
-   * Names of `allow_lost`. For a key that the run destroys: all that its copy or successor lacks. For a key that gets
-   * one usage in a key service: the uses that it gives up.
+   * Names of `allow_lost`. For a key that the run destroys: all that its copy or successor lacks. For a key that the
+   * run brings: the uses that it gives up.
    */
   readonly lacks?: readonly string[];
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */

@@ -97,12 +97,9 @@ test('a wider consent leaves the present one in force', () => {
   expect(readMigration(file).inputs).toEqual({ allow_lost: 'unwrap' });
 });
 
-test('a choice that somebody has pasted is not offered again, and a new statement replaces the old one', () => {
+test('a choice that somebody has pasted is not offered again', () => {
   paste(HEAD);
   expect(editOf(file, ADDITIONS.slice(4))).toBeUndefined();
-  const again = { ...ADDITIONS[3], value: '"it is still unused, says Bert"', replaces: true } as Addition;
-  paste(readFileSync(file, 'utf8'), [again]);
-  expect(readMigration(file).decisions).toEqual([{ keys: NAMES, 'trust-statement': 'it is still unused, says Bert' }]);
 });
 
 test('a file that is no longer YAML gets no block', () => {
