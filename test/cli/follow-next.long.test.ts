@@ -40,9 +40,11 @@ class Newcomer {
     this.fixture.write(name, text.replace(from, to));
   }
 
-  /** Pastes the block with which a command that waits has ended, and fills it in. */
+  /** Pastes the block of a command that waits, or that leads to step 3, and fills it in. */
   paste(screen: string): void {
-    const block = lastBlockOn(screen.slice(screen.lastIndexOf('Waiting:')));
+    const block = lastBlockOn(
+      nextOf(screen).includes('--step 3') ? screen : screen.slice(screen.lastIndexOf('Waiting:')),
+    );
     if (block === undefined) return;
     const lines = block.lines.map((line) =>
       line.replace('REASON', 'it is unused').replace('NAME', 'Anna').replace('# elsewhere', 'elsewhere'),
@@ -112,10 +114,7 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
 
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('survey')).stdout), async (screen) => {
     newcomer.paste(screen);
-    if (
-      screen.includes('It needs two approvers') &&
-      readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').includes('# approvers:')
-    )
+    if (screen.includes('It needs two approvers'))
       newcomer.edit(
         'devices.yaml',
         /# approvers:[\s\S]*/,
