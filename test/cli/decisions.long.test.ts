@@ -5,9 +5,11 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { CheckRow } from '../../src/operations/migration/check/check-report.ts';
 import type { MigrationDocument } from '../../src/operations/report/documents.ts';
+import { inHsm } from '../sequences/device-keys.ts';
 import { pasted } from '../support/cli/pasted-block.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration/migration-fixture.ts';
+import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 
 const SAID = 'nothing else, says Anna';
@@ -373,4 +375,40 @@ test('the statement "unused" starts the waiting time of its keys alone, and ends
   expect((await fixture.retire(0, 2, '--dry-run')).standing).toMatchObject({ statedUnused: 1, working: 1 });
   fixture.describe(head);
   expect((await fixture.retire(0, 2, '--dry-run')).standing).toMatchObject({ statedUnused: 0, working: 2 });
+});
+
+describe('after a rotation by label', () => {
+  async function rotate(fixture: MigrationFixture, labels: Readonly<Record<string, string>>) {
+    await inHsm(join(fixture.dir, 'simulated/source'), async ({ module, session }) => {
+      for (const [from, to] of Object.entries(labels))
+        for (const key of await module.findObjects(session, template({ LABEL: from })))
+          await module.C_SetAttributeValue(session, key, template({ LABEL: to }));
+    });
+  }
+
+  test('a key with a copy that somebody has left behind is not retired', async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('pay-', 2);
+    await fixture.migrate(0);
+    fixture.describe(entries(`keys: [pay-0001], disposition: leave, ${JUNK}`));
+    await fixture.migrate(0);
+    await rotate(fixture, { 'pay-0001': 'pay-old', 'pay-0002': 'pay-0001' });
+    for (const command of [['check'], ['retire', '--step', '1', '--yes']]) await fixture.keyferry(...command);
+    expect(await fixture.labels('source', 'key.encrypt')).toContain('pay-old');
+  });
+
+  test('the row of a destroyed key does not pass to the former owner of its label', async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('pay-', 2);
+    await fixture.migrate(0);
+    await rotate(fixture, { 'pay-0001': 'pay-old', 'pay-0002': 'pay-0001' });
+    fixture.write('keys.csv', 'label,wave\npay-old,2\npay-0001,1\n');
+    fixture.describe(`keys: keys.csv\ninputs: { elsewhere: "${SAID}", allow_lost: name }`);
+    for (const step of [1, 2]) await fixture.retire(0, step, '--wave', '1');
+    await fixture.retire(4, 3, '--wave', '1', '--skip-wait');
+    await fixture.sign();
+    await fixture.retire(0, 3, '--wave', '1', '--skip-wait');
+    expect(await fixture.labels('source')).toEqual(['pay-old']);
+    await fixture.retire(0, 1, '--wave', '2');
+  });
 });

@@ -265,6 +265,8 @@ export class KeyEntry {
   declare statement: (Dated & { readonly text: string | null; readonly migration?: string | undefined }) | undefined;
   /** The newest answer of the gate about trust in this replaced key, with the statement on which it rests. */
   declare trust: (Dated & { readonly isOpen: boolean; readonly statement?: string | undefined }) | undefined;
+  /** See CheckResult. */
+  declare keptFor: string | undefined;
   /** Set if the last check has found that the disposition `destroy` covers the key. */
   declare discard: Justification | undefined;
   /** `fingerprint` identifies the key that the decision is about. It has the salt of the check. */

@@ -230,8 +230,9 @@ export class Ledger {
     const { leftBehind, renames } = this.names;
     leftBehind.clear();
     for (const { to: locator } of renames) {
-      const decision = this.find({ locator })?.decision;
-      if (decision !== undefined) leftBehind.set(locatorName(locator), decision.reason);
+      const entry = this.find({ locator });
+      const reason = entry?.decision?.reason ?? entry?.keptFor;
+      if (reason !== undefined) leftBehind.set(locatorName(locator), reason);
     }
   }
 

@@ -124,6 +124,8 @@ export interface CheckResult {
   readonly mayBe?: Locator | undefined;
   /** Set if the object is left behind. */
   readonly decision?: Justification;
+  /** The reason of a decision that leaves a key behind although it needs none, because it has a copy or successor. */
+  readonly keptFor?: string;
   /** Set if the disposition `destroy` covers the key. */
   readonly discard?: Justification;
   /** True if a decision names the object, but is about the object as it was before a change. */

@@ -34,9 +34,10 @@ export function addResult(checked: CheckedKey): void {
 
 const ALWAYS = (): boolean => true;
 
-function noteDecisions({ entry, view, result: { decision, discard, removedStatement } }: CheckedKey): void {
+function noteDecisions({ entry, view, result: { decision, discard, keptFor, removedStatement } }: CheckedKey): void {
   entry.decision = decision && { ...decision, fingerprint: view.locator.fingerprint };
   if (entry.destroyed === undefined && discard !== entry.discard) entry.discard = discard;
+  if (keptFor !== entry.keptFor) entry.keptFor = keptFor;
   const { unused } = entry;
   if (unused !== undefined && unused.by.run === removedStatement) entry.unused = { ...unused, isRemoved: ALWAYS };
 }

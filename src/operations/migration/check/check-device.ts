@@ -517,7 +517,9 @@ class Check {
 
   /** keyferry destroys only keys, so another object with the disposition `destroy` is left behind. */
   #decided(result: CheckResult, decision: Awaited<ReturnType<LeaveBindings['about']>>): CheckResult {
-    if (decision === undefined || FINDINGS[result.finding].mayGo) return result;
+    if (decision === undefined) return result;
+    if (FINDINGS[result.finding].mayGo)
+      return typeof decision === 'object' && 'reason' in decision ? { ...result, keptFor: decision.reason } : result;
     if (decision === 'changed')
       return { ...result, reason: `${result.reason}; it is new or has changed since the decision`, isChanged: true };
     if ('refusal' in decision) {
