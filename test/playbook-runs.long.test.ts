@@ -135,7 +135,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
 
     expect((await fixture.json('verify', String(run))).summary).toMatchObject({ same: 0, different: 0, replaced: 2 });
     const mapping = await fixture.keyferry('report', String(run), '--format', 'mapping');
-    expect(mapping.stdout.match(/,replaced,,,[^,]+,[^,]+,no,,,,\r?$/gm)).toHaveLength(2);
+    expect(mapping.stdout.match(/,replaced,,,[^,]+,[^,]+,no,,,,,\r?$/gm)).toHaveLength(2);
 
     const back = await fixture.keyferry('rollback', String(run), '--yes', '--json');
     expect([back.code, errorOf(back).code]).toEqual([3, 'plan-blocked']);

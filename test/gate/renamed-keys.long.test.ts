@@ -160,7 +160,7 @@ test('after a rotation by label, a blocked file counts once, and holds up the ad
 
   for (const _ of [1, 2]) {
     const { stdout } = await fixture.keyferry('migrate', '--yes', '--allow-plaintext');
-    expect(stdout).toMatch(/If you can correct what the plan has blocked.*\n {2}Next: keyferry migrate\n/);
+    expect(stdout).toMatch(/If you can correct what the plan has blocked.*\n {2}Next: keyferry migrate\n/s);
   }
   expect(await check(fixture)).toMatch(/because 1 file must pass .*\n.* put 2 re-encrypted files in place/);
 

@@ -48,6 +48,11 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
     name: 'a key with the disposition destroy goes without the waiting time',
     replacements: [
       atStartOf('gate/waiting-time.js', 'function judgeRetirement(record, { ledger, days, now })', 'days = 0;'),
+      atStartOf(
+        'workflows/step/later-edits.js',
+        'function whyTooEarly({ plan, playbook, clock }, choices, since)',
+        'return null;',
+      ),
     ],
     sequence: { theme: 'teams', victim: 'aes', start: 3, steps: ['retire 3'] },
     violation: /^loss: payments-kek was destroyed, although its waiting time/,

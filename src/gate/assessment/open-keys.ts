@@ -5,7 +5,8 @@ import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
 import type { CheckSummary, Ledger } from '../../records/ledger/ledger.ts';
 import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import { awaitsConversion } from '../needs/listed-files.ts';
-import { hasNewStatement } from '../needs/trust.ts';
+import { foreseeTrust, hasNewStatement } from '../needs/trust.ts';
+import { lacksDataStatement } from '../needs/unlisted-data.ts';
 import { type AssessedKey, OPEN_PLACES, type Place } from './assessed-key.ts';
 import type { NeedTask, Route } from './dossier.ts';
 
@@ -31,9 +32,13 @@ export function isCleared(key: AssessedKey): boolean {
   const isObjected = key.objection !== undefined && key.objection.finding !== 'in-use';
   // No later check can clear a key that somebody has deleted, so its failure or its task would last for ever.
   const isFinished = FINISHED.includes(key.place) || key.isUnseen;
-  const hasWay = key.arrival !== null || key.discard !== undefined;
+  const hasWay = key.arrival !== null || (key.discard !== undefined && !lacksStatements(key));
   return hasWay && isFinished && !isObjected && !key.findings.includes('unadopted') && key.isChecked;
 }
+
+/** People can have removed a statement since the check has cleared the key for its destruction. */
+const lacksStatements = (key: AssessedKey): boolean =>
+  lacksDataStatement(key) || foreseeTrust(key).asks?.trust === true;
 
 /** Returns the objection that holds up only the destruction of a settled key. */
 export const lastObjectionTo = ({ ledgerEntry }: AssessedKey): Objection | undefined => ledgerEntry.untriedFile;

@@ -26,7 +26,7 @@ async function substituteOf(key: KeyAtRisk): Promise<Answer> {
   if (unadopted !== null) return open('unadopted', unadopted);
   const disposition = context.ledger.decidedFor('disposition', namedKey(old.record));
   const contrary = key.noun === 'copy' ? 'replace' : 'move';
-  if (substitute.kind !== 'none' && disposition === contrary)
+  if (copy !== undefined && disposition === contrary)
     return open('other-disposition', contraryInWords(contrary, key.noun));
   if (substitute.kind !== 'none')
     return { ...met(stays.substitute(substitute)), ...(copy && (await renamingOf(context, old, copy))) };

@@ -287,7 +287,7 @@ export function openDataOf(key: Dossier): OldData | null {
 
 export function foreseeData(key: Dossier, prospect?: Prospect): Forecast {
   if (prospect !== undefined && key.arrival === null && isToDestroy(key))
-    return { asks: { data: lacksStatement(key) } };
+    return { asks: { data: lacksDataStatement(key) } };
   if (!key.isReplaced) return foreseeFormat(key, prospect);
   const finding = openDataOf(key) === null ? undefined : 'open-data';
   const { ledger, view } = key;
@@ -299,7 +299,8 @@ export function foreseeData(key: Dossier, prospect?: Prospect): Forecast {
   return { finding, asks: { data: data.elsewhere === null, 'cut-over': data.lacksCutOver && !prospect.files.hasAny } };
 }
 
-const lacksStatement = (key: Dossier): boolean =>
+/** For a key that will be destroyed without a copy. */
+export const lacksDataStatement = (key: Dossier): boolean =>
   canReadData(key.view.locator.class, everUsesOf(key)) && key.ledger.statementOf(key.view) === null;
 
 function foreseeFormat(key: Dossier, prospect: Prospect | undefined): Forecast {
@@ -317,7 +318,7 @@ export const DATA_REMEDIES: Remedies = {
   unreleased({ file, cause }, prospect, key) {
     if (key === undefined || file !== undefined) return 'decision';
     if (cause?.code === 'no-statement' || cause?.code === 'older-statement')
-      return unlessAnswered('data', !lacksStatement(key), prospect);
+      return unlessAnswered('data', !lacksDataStatement(key), prospect);
     const isStated = cause === undefined && prospect.choices.decisions.of('trust-statement', prospect.name).length > 0;
     return unlessAnswered('trust', isStated, prospect);
   },

@@ -1,7 +1,7 @@
 /** Finds everything that a migration or one of its waves will ask for, so that its first plan can name it. */
 
 import { recordedConventions } from '../../device/migration-abilities.ts';
-import { dossierOf } from '../../gate/assessment/dossier.ts';
+import { dossierOf, isToDestroy } from '../../gate/assessment/dossier.ts';
 import { ONLY_HERE } from '../../gate/assessment/open-keys.ts';
 import { placesIn } from '../../gate/assessment/places.ts';
 import { willLackPadding } from '../../gate/copy/forecast.ts';
@@ -36,7 +36,7 @@ export function foreseenTasks(survey: DeviceSurvey, fateOf: Fate, context: WaveC
 function* objectsOf(survey: DeviceSurvey, fateOf: Fate, context: WaveContext): Iterable<OpenObject> {
   const { ledger, migration } = context;
   for (const object of recordedObjects(ledger, placesIn(ledger), migration))
-    if (object.hasArrived && isOfWave(object.name, context)) yield object;
+    if ((object.hasArrived || (object.key && isToDestroy(object.key))) && isOfWave(object.name, context)) yield object;
   const anchors = new Set(survey.replacedSigners?.flatMap(({ key, kind }) => (needsTrustStatement(kind) ? key : [])));
   const losesPadding =
     migration.choices.escrow === undefined && survey.targets.every((to) => willLackPadding(survey.source, to));

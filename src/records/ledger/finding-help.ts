@@ -105,7 +105,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     page: `${CHECK}#the-statement-about-other-data`,
   },
   'open-trust': {
-    text: 'When nobody needs the signatures of the old key any more, name it under `trust` in `migration.yaml`.',
+    text: 'When nobody needs the signatures of the old key any more, say so in its decision `trust-statement`.',
     page: `${SUCCESSORS}#who-trusts-the-old-signing-key`,
   },
   'unread-data': {

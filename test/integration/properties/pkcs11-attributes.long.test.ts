@@ -296,7 +296,7 @@ test('each attribute of the other objects arrives on a token, and a mark of trus
   }
   const { items } = await fixture.json<CheckDocument>(5, 'check', '--items');
   expect(items.filter(({ mayGo }) => !mayGo).map(({ finding }) => finding)).toEqual(['lost-use', 'lost-use']);
-  expect((await fixture.keyferry('check')).stdout).toContain('allow_lost: "trusted"');
+  expect((await fixture.keyferry('check')).stdout).toContain('allow-lost: "trusted"');
   fixture.describe('inputs: { allow_lost: trusted }');
   await fixture.json(0, 'check');
 });

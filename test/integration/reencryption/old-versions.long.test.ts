@@ -128,9 +128,9 @@ test('a consent covers no other key and no later conversion, and leads to the de
   for (const step of [1, 2]) expect((await project.retire(0, step)).runs).toHaveLength(1);
   const destroy = ['retire', '--step', '3', '--skip-wait', '--yes'];
   const screen = await screenOf(project, ...destroy);
-  const [, offered = ''] = /^exit 4.*# allow_lost: "(\S+)"/.exec(screen) ?? [];
-  expect([offered.split(',').length, await project.labels('source')], screen).toEqual([3, [FIRST, SECOND]]);
-  addLosses(join(project.dir, 'migration.yaml'), offered.split(','));
+  const offered = screen.match(/(?<=^exit 4.*# allow-lost: ")[^"]+/g) ?? [];
+  expect([offered.length, await project.labels('source')], screen).toEqual([2, [FIRST, SECOND]]);
+  addLosses(join(project.dir, 'migration.yaml'), offered);
   await project.keyferry(...destroy);
   await project.sign();
   await project.keyferry(...destroy);
