@@ -89,7 +89,7 @@ test('the separate HMAC keys keep the old Vault until their loss is accepted', a
   const fixture = new MigrationFixture(simulated('source', 'vault') + simulated('target', 'vault'));
   await fixture.fill('key-', 2);
   const { stdout } = await fixture.keyferry('migrate', '--dry-run');
-  expect(stdout).toMatch(/2 keys will lack the separate HMAC key.*key-00001, key-00002[\s\S]*allow_lost: "hmac"/);
+  expect(stdout).toMatch(/2 keys will lack the separate HMAC key.*key-00001, key-00002[\s\S]*allow-lost: "hmac"/);
   expect((await fixture.migrate(4)).check).toMatchObject({ canGo: false, counts: { 'lost-use': 2 } });
   await fixture.json(0, 'verify');
   fixture.describe('inputs: { allow_lost: hmac }');

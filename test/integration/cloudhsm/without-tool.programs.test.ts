@@ -19,7 +19,7 @@ test('a cluster that cannot show quorums and users can go only after a consent',
 
   expect(waits(await fixture.migrate(4))).toEqual(['uses']);
   const { code, stdout, stderr } = await fixture.keyferry('check');
-  expect([code, stdout + stderr]).toEqual([5, expect.stringMatching(/allow_lost: "?quorum/)]);
+  expect([code, stdout + stderr]).toEqual([5, expect.stringMatching(/\[orders\]\n +# allow-lost: "quorum"/)]);
   expect(stdout + stderr).toContain('cloudhsm-cli');
   fixture.describe('inputs: { allow_lost: quorum }');
   await fixture.migrate(0);
