@@ -7,7 +7,6 @@ import { generateDocuments } from '../scripts/docs/documents.ts';
 import { generateErrorDocs } from '../scripts/docs/error-docs.ts';
 import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
 import { generateManPages } from '../scripts/docs/man-pages.ts';
-import { generateMovedPages } from '../scripts/docs/moved-pages.ts';
 import { NEEDS } from '../src/gate/needs.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
 import { ERROR_CODES } from '../src/primitives/errors/codes.ts';
@@ -202,8 +201,7 @@ describe('the documentation', () => {
 
   test('lists every page in the index, or among the pages for maintainers', () => {
     const linksOf = (page: string): string[] => readFileLinks(read(page)).map((link) => join(dirname(page), link));
-    const moved = generateMovedPages().map(({ path }) => path);
-    const listed = [INDEX, 'README.md', ...linksOf(INDEX), ...linksOf('CONTRIBUTING.md'), ...moved];
+    const listed = [INDEX, 'README.md', ...linksOf(INDEX), ...linksOf('CONTRIBUTING.md')];
     const pages = PAGES.filter((page) => !/(decisions|actions)\/(?!README)/.test(page));
     expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
   });
@@ -326,14 +324,7 @@ describe('the text of the documentation', () => {
     ['docs/7-automate/fleet.md', 'TEMPORAL_ADDRESS'],
     ['docs/7-automate/playbooks.md', 'Write a playbook'],
     ['docs/8-reference/pkcs11.md', 'Devices that pad keys'],
-    ['docs/8-reference/serial-numbers.md', 'pkcs11.md#equal-serial-numbers'],
     ['docs/8-reference/settings.md', 'Settings of each driver'],
-    ['docs/devices.md', '8-reference/pkcs11.md'],
-    ['docs/fleet.md', '7-automate/fleet.md'],
-    ['docs/keystores.md', '2-move/keystores.md'],
-    ['docs/kms.md', '2-move/kms.md'],
-    ['docs/vault.md', '2-move/vault.md'],
-    ['docs/yubihsm.md', '2-move/yubihsm.md'],
   ])('still leads from %s to its topic', (path, topic) => expect(read(path)).toContain(topic));
 
   test.each(PAGES)('closes every code block: %s', (path) => {

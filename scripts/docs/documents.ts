@@ -10,7 +10,6 @@ import { generateFindingDocs } from './finding-docs.ts';
 import { inputTable } from './input-docs.ts';
 import { generateLimitDocs } from './limit-docs.ts';
 import { generateManPages } from './man-pages.ts';
-import { generateMovedPages } from './moved-pages.ts';
 import { generateMigrationDocs, generatePlaybookDocs } from './playbook-docs.ts';
 import { generateReadme } from './readme.ts';
 import { generateRouteDocs } from './routes.ts';
@@ -32,7 +31,6 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generateRouteDocs(),
     generateStateDocs(),
     CATALOGUE,
-    ...generateMovedPages(),
     ...generateManPages(),
     ...generateDevicesFileDocs(ADAPTERS),
     ...generateActionDocs(ADAPTERS),
