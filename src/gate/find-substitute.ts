@@ -24,6 +24,7 @@ import { sameFingerprint } from '../primitives/keys/fingerprint.ts';
 import { neededUses, ofSuccessor } from '../primitives/keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../primitives/keys/key-record.ts';
 import { isAbility, UNSPENT_USES, withoutRestrictions } from '../primitives/keys/restrictions.ts';
+import { unfinishedSuccessor } from '../records/ledger/arrival-facts.ts';
 import type { Arrival } from '../records/ledger/facts.ts';
 import { FINDINGS, type Finding } from '../records/ledger/findings.ts';
 import type { CopyState } from './copy/description.ts';
@@ -252,8 +253,11 @@ async function judgeCandidate(
     throw error;
   });
   if (copy === null) return null;
-  if (match?.isSame === false || copy === undefined)
-    return noSubstitute('other-key', `the key with its name on ${name} has other material`);
+  if (match?.isSame === false || copy === undefined) {
+    const begun = old.entry?.generation;
+    const way = begun?.serial === holder.description.serial ? `; ${unfinishedSuccessor(begun)}` : '';
+    return noSubstitute('other-key', `the key with its name on ${name} has other material${way}`);
+  }
   const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
   const { weakness, waived, users } = await compareUses(search, new StateOnDevice(holder, key, copy), allowed);
   const same = await sameness(old, { holder, copy, key, match, known: isKnown ? known : undefined });

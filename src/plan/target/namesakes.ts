@@ -3,6 +3,7 @@
  * it, or if the operator adopts it, with a run of their own or with the column `adopt-successor`. Surveys, plans and
  * runs all ask here.
  */
+
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { oldKeyHas, refOn } from '../../device/proof/material.ts';
 import { whyLost } from '../../gate/find-substitute.ts';
@@ -18,6 +19,7 @@ import {
   type Locator,
   locatorName,
 } from '../../primitives/keys/key-record.ts';
+import { unfinishedSuccessor } from '../../records/ledger/arrival-facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 
 /** Returns the successor that a run has recorded for the key, if this device still has it. */
@@ -114,8 +116,7 @@ export async function judgeNamesake(question: NamesakeQuestion): Promise<Namesak
   const begun = gate?.ledger.whereabouts.find(old)?.generation;
   if (begun?.serial === holder.description.serial) {
     if (!question.isMigration || begun.run === question.run) return own;
-    const command = `keyferry ${begun.isOver ? 'retry' : 'resume'} ${begun.run}`;
-    return { kind: 'skip', reason: `run ${begun.run} has begun to generate its successor; finish it with: ${command}` };
+    return { kind: 'skip', reason: unfinishedSuccessor(begun) };
   }
   if (question.isMigration && namedSuccessor === undefined) {
     // Two old devices can hold the same non-exportable key, and only then may their keys share a successor.

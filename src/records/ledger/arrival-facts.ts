@@ -81,6 +81,10 @@ function noteOpenGeneration({ entry, stored, ending }: KeyItem, run: ArrivalRun,
   if (run.mayHaveGenerated && isOpen) entry.generation = { run: run.run.run, serial: target.serial, isOver };
 }
 
+/** No other run takes over such a successor, so a screen about its old key must name this way on. */
+export const unfinishedSuccessor = ({ run, isOver }: { readonly run: string; readonly isOver: boolean }): string =>
+  `run ${run} has begun to generate its successor; finish it with: keyferry ${isOver ? 'retry' : 'resume'} ${run}`;
+
 function noteService(ledger: Ledger, { entry, stored, ending, fact }: KeyItem, to: Destination): void {
   const { name } = to.target;
   // Material may have reached the service although the item needs attention.

@@ -15,6 +15,18 @@ const pin = (name: string, job: NameSequence['job'], start: number, ...steps: re
 
 /** CI plays these. Direct tests cover the kinds of the others. */
 export const IN_CI: readonly Pinned[] = [
+  pin(
+    'a restored run cannot finish a successor while the old key has another label',
+    'successors',
+    0,
+    'backup 1',
+    'migrate',
+    'migrate --allow-plaintext --cut-over',
+    'retire 1',
+    'retire 2',
+    'relabel source fixed-aes',
+    'revert',
+  ),
   pin('a secret gets a second name between two waves', 'copies', 1, 'second-name source aes'),
   pin('a replaced key is relabelled after step 1', 'mixed', 3, 'relabel source fixed-aes'),
   pin(

@@ -32,6 +32,7 @@ interface Complaint extends Scene {
 type Remedy<Subject> = readonly [words: RegExp, act: (subject: Subject, match: RegExpExecArray) => string | null];
 
 const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
+const RETRY = /(?<=finish it with: )keyferry retry \d{8}-\d{6}-[0-9a-f]{6}/;
 const ADOPTION = /adopt that key with: (keyferry run .*?prefix=(\S+))/g;
 
 const FOR_SCREENS: readonly Remedy<Scene>[] = [
@@ -78,7 +79,7 @@ export async function applyRemedies(scene: Scene): Promise<boolean> {
   world.fixture.transcript.push(...steps);
   writePapers(world);
   if (steps.length > 0) return true;
-  const command = adoptionOn(scene) ?? ROLLBACK.exec(screen)?.[0];
+  const command = adoptionOn(scene) ?? RETRY.exec(screen)?.[0] ?? ROLLBACK.exec(screen)?.[0];
   if (command !== undefined) await operator.type('home', wordsOf(command).slice(1));
   return command !== undefined;
 }
