@@ -3,7 +3,6 @@
  * it, or if the operator adopts it, with a run of their own or with the column `adopt-successor`. Surveys, plans and
  * runs all ask here.
  */
-
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { oldKeyHas, refOn } from '../../device/proof/material.ts';
 import { whyLost } from '../../gate/find-substitute.ts';

@@ -92,6 +92,13 @@ export const IN_CI: readonly Pinned[] = [
     'check',
     'second-name source ec',
   ),
+  pin(
+    'a key in KMS gets a second name, and a new key takes its first',
+    'kms',
+    1,
+    'second-name source ec',
+    'regenerate source ec',
+  ),
 ];
 
 export const ONLY_IN_SOAK: readonly Pinned[] = [

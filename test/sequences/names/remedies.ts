@@ -59,6 +59,7 @@ const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/(alias\/\S+) on target names another key .*?point it to the key (\S+) again/, pointBack],
   [/name (\S+) in the column kms-key/, nameKmsKey],
   [/(?:key|tag) (\S+) .*keyferry:given-up/, giveUp],
+  [/relabel the present key on the old device/, relabelOldKey],
   [/it may be the .* under a new name, but it cannot prove that/, clearDoubt],
   [/the (label|id) that its applications were given finds another key/, settleGivenName],
   [/new-label|column new-id/, chooseName],
@@ -255,6 +256,13 @@ function giveUp({ world, line }: Complaint): string | null {
   if (key === undefined || world.oldKeys.some((old) => standsFor(key, old))) return null;
   changeTags(world.fixture.path('target'), key.id, (tags) => [...tags, ['keyferry:given-up', 'yes']]);
   return `give up ${key.id}`;
+}
+
+function relabelOldKey({ world, old }: Complaint): string {
+  const { label } = world.newName('payments-other');
+  const step = `relabel ${old.name.label} on the source to ${label}`;
+  renameOldKey(world, old, { ...old.name, label });
+  return step;
 }
 
 /** keyferry cannot tell whether a key is a recorded one, but the operator knows it. */

@@ -41,6 +41,8 @@ import {
 import { differencesOfPrepared, expectPrepared, previewPrepared } from './take-prepared-key.ts';
 
 const SHORTEST_WINDOW_DAYS = 7;
+/** The tag of a KMS key knows an old key without a check value only by its name. */
+const IF_NEEDED = 'if that KMS key is the copy of another old key, relabel the present key on the old device instead';
 
 const labelFor = ({ label, like }: CreationArguments): string =>
   label === undefined ? (like?.locator.label ?? '') : labelHex(label);
@@ -144,7 +146,7 @@ async function copyFindings(
   const what = `${kms.name} already has this key: the ${inWords(refOf(kms, copy.metadata, labelOfCopy(args, copy.metadata)).locator)}`;
   if (copy.state === 'foreign') return [block(`the KMS key ${copy.metadata.KeyId} ${copy.why}. ${copy.remedy}`)];
   const obstacle = await obstacleOf(kms, args, copy);
-  const wayToAnother = `to import it into a new KMS key, give that one up (${givingUp(copy.metadata.KeyId ?? '')})`;
+  const wayToAnother = `to import it into a new KMS key, give that one up (${givingUp(copy.metadata.KeyId ?? '')}); ${IF_NEEDED}`;
   const more = others.filter((other) => !('why' in other)).map(({ metadata }) => metadata.KeyId);
   return [
     {
