@@ -2,7 +2,7 @@
 import type { CaseOptions, CaseResult } from './case.ts';
 import { commandCallsCases } from './command-call-cases.ts';
 import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
-import { dataKeyCases, dataKeyGrowthCases } from './data-key-cases.ts';
+import { dataKeyCase, dataKeyGrowthCases } from './data-key-cases.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
 import { fiveKeysCases } from './five-keys-cases.ts';
 import { kmsQuotaCases } from './kms-quota-cases.ts';
@@ -16,6 +16,7 @@ import { otherHostCase } from './other-host-case.ts';
 import { reencryptionCase } from './reencryption-case.ts';
 import { startUpCase } from './start-up-case.ts';
 import { transferCase } from './transfer-case.ts';
+import { wholeJobCase } from './whole-job-case.ts';
 
 export interface Base extends Pick<CaseOptions, 'dir' | 'progress'> {
   /** A folder in a file system in memory. SoftHSM writes a file for each key, so a disk would decide every ratio. */
@@ -32,17 +33,31 @@ const commandMemory =
   (base, { isQuick, keys }) =>
     commandMemoryCase(name, { ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) });
 
+/** The round trip to an HSM in the same data centre. */
+const SCRIPT_DELAY_MS = 2;
+
+const againstScript = ({ isQuick, keys }: BenchOptions): Pick<CaseOptions, 'keys' | 'rounds'> => ({
+  keys: keys ?? (isQuick ? 20 : 2_000),
+  rounds: isQuick ? 1 : 3,
+});
+
+const migrateAgainstScript =
+  (delayMs: number): Case =>
+  (base, options) =>
+    migrateCase(meteredModule(base.dir), { ...base, ...againstScript(options), dir: base.inMemory, delayMs });
+
+const dataKeysAgainstScript =
+  (delayMs: number): Case =>
+  async (base, options) =>
+    dataKeyCase({ ...base, ...againstScript(options), module: meteredModule(base.dir), delayMs });
+
 export const CASES: Readonly<Record<string, Case>> = {
-  migrate: (base, { isQuick }) =>
-    migrateCase(meteredModule(base.dir), {
-      ...base,
-      dir: base.inMemory,
-      keys: isQuick ? 30 : 600,
-      loopKeys: isQuick ? 10 : 100,
-      rounds: isQuick ? 1 : 5,
-    }),
+  migrate: migrateAgainstScript(0),
+  'migrate-network': migrateAgainstScript(SCRIPT_DELAY_MS),
   'five-keys': (base, { isQuick, baseline }) =>
     fiveKeysCases(meteredModule(base.dir), { ...base, dir: base.inMemory, baseline, rounds: isQuick ? 1 : 7 }),
+  'whole-job': (base, { isQuick, keys }) =>
+    wholeJobCase(meteredModule(base.dir), { ...base, dir: base.inMemory, keys: keys ?? (isQuick ? 100 : 5_000) }),
   growth: (base, { isQuick }) => growthCase({ ...base, keys: isQuick ? 500 : 10_000 }),
   'rsa-oaep-simulators': (base, { isQuick, keys }) =>
     transferCase(
@@ -76,16 +91,16 @@ export const CASES: Readonly<Record<string, Case>> = {
     commandCallsCases({ ...base, dir: base.inMemory, keys: isQuick ? 10 : 100, delayMs: isQuick ? 1 : 100 }),
   reencryption: (base, { isQuick }) =>
     reencryptionCase({ ...base, dir: base.inMemory, megabytes: isQuick ? 8 : 128, rounds: isQuick ? 1 : 3 }),
-  'data-keys': async (base, { isQuick, keys, baseline }) =>
-    dataKeyCases({
+  'data-keys': dataKeysAgainstScript(0),
+  'data-keys-network': dataKeysAgainstScript(SCRIPT_DELAY_MS),
+  'data-keys-memory': async (base, { isQuick, keys }) =>
+    dataKeyGrowthCases({
       ...base,
       module: meteredModule(base.dir),
-      baseline,
-      keys: keys ?? (isQuick ? 20 : 2_000),
-      rounds: isQuick ? 1 : 3,
+      keys: keys ?? (isQuick ? 5 : 2_000),
+      rounds: 1,
+      delayMs: 0,
     }),
-  'data-keys-memory': async (base, { isQuick, keys }) =>
-    dataKeyGrowthCases({ ...base, module: meteredModule(base.dir), keys: keys ?? (isQuick ? 5 : 2_000), rounds: 1 }),
   machines: (base, { isQuick }) => machinesCase({ ...base, keys: isQuick ? 200 : 300, rounds: 1 }),
   'dead-machine': (base, { isQuick }) => deadMachineCase({ ...base, keys: isQuick ? 200 : 300 }),
   memory: (base, { isQuick, keys }) => memoryCase({ ...base, keys: keys ?? (isQuick ? 1_500 : 100_000) }),

@@ -7,6 +7,9 @@ import { fileURLToPath } from 'node:url';
 export const inPackage = (path: string): string =>
   fileURLToPath(new URL(`${import.meta.url.endsWith('.ts') ? '..' : '../..'}/${path}`, import.meta.url));
 
+/** The built program with this name in bench/. */
+export const benchProgram = (name: string): string => fileURLToPath(new URL(`./${name}.js`, import.meta.url));
+
 /** Returns `output`, and compiles it first if it does not exist. `source` is a file in bench/. */
 export function compiled(source: string, output: string, flags: readonly string[] = []): string {
   if (existsSync(output)) return output;

@@ -1,9 +1,9 @@
-/** The rewrap and the cut-over of many data keys: against a loop, against an earlier release, and with more keys. */
-import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
+/** The rewrap and the cut-over of many data keys: against a script, and with more keys. */
+import { type CaseOptions, type CaseResult, caseResult, median, round, SCRIPT_GOALS } from './case.ts';
 import { inPackage } from './compile.ts';
 import { type Cost, DataKeyJob } from './data-key-job.ts';
 
-const GOALS = { loop: 2, earlier: 0.7, growth: 11, megabytes: 400 };
+const GOALS = { growth: 11, megabytes: 400 };
 const GROWTH = 10;
 const WAITS_FOR_CUT_OVER = 4;
 const LOWER = { keysPerSecond: null, better: 'lower' } as const;
@@ -12,47 +12,41 @@ type Costs = Readonly<Record<'rewrap' | 'cut-over' | 'idle', Cost>>;
 
 interface DataKeyOptions extends CaseOptions {
   readonly module: string;
-  /** The path of the earlier release's command. */
-  readonly baseline?: string | null;
+  readonly delayMs: number;
 }
 
 const wholeSeconds = (costs: Costs): number => costs.rewrap.seconds + costs['cut-over'].seconds;
 
-export function dataKeyCases(options: DataKeyOptions): CaseResult[] {
-  const { keys, baseline, progress } = options;
+/** The script's work is done by `migrate`, and keyferry's cut-over then puts the files in place. Both count. */
+export function dataKeyCase(options: DataKeyOptions): CaseResult {
+  const { keys, delayMs, progress } = options;
+  const name = delayMs === 0 ? 'data-keys' : 'data-keys-network';
   const rounds = Array.from({ length: options.rounds }, (_, index) => {
-    progress(`data-keys: round ${index + 1} of ${options.rounds}, ${keys} data keys`);
-    const loop = withJob(options, (job) => job.loopSeconds());
-    const ofBaseline = (): Costs | null => (baseline ? migrate(options, baseline) : null);
-    // Neither side is always the first.
-    const before = index % 2 === 1 ? ofBaseline() : null;
-    return { loop, own: migrate(options), earlier: before ?? ofBaseline() };
+    progress(`${name}: round ${index + 1} of ${options.rounds}, ${keys} data keys`);
+    return { script: withJob(options, (job) => job.scriptSeconds()), own: migrate(options) };
   });
   const typical = (value: (each: (typeof rounds)[number]) => number): number => round(median(rounds.map(value)), 2);
-  const detailOf = (...commands: readonly (keyof Costs)[]): CaseResult['detail'] => {
-    const sum = (field: keyof Cost): number =>
-      typical(({ own }) => commands.reduce((total, command) => total + own[command][field], 0));
-    const deviceShare = round(sum('deviceSeconds') / sum('seconds'), 2);
-    return { keys, seconds: sum('seconds'), deviceShare, callsPerKey: round(sum('calls') / keys, 1) };
-  };
-  const proving = caseResult({
-    ...LOWER,
-    name: 'data-keys-proving',
-    ratio: typical(({ own, loop }) => wholeSeconds(own) / loop),
-    goal: GOALS.loop,
+  const whole = (field: keyof Cost): number => typical(({ own }) => own.rewrap[field] + own['cut-over'][field]);
+  const ratios = rounds.map(({ script, own }) => script / wholeSeconds(own));
+  return caseResult({
+    name,
+    keysPerSecond: round(keys / whole('seconds')),
+    ratio: median(ratios),
+    goal: delayMs === 0 ? SCRIPT_GOALS.local : SCRIPT_GOALS.network,
+    better: 'higher',
     unit: 'times',
-    detail: { ...detailOf('rewrap', 'cut-over'), loopSeconds: typical(({ loop }) => loop) },
+    detail: {
+      keys,
+      delayMs,
+      ratios: ratios.map((ratio) => round(ratio, 2)),
+      scriptSeconds: typical(({ script }) => script),
+      rewrapSeconds: typical(({ own }) => own.rewrap.seconds),
+      cutOverSeconds: typical(({ own }) => own['cut-over'].seconds),
+      idleSeconds: typical(({ own }) => own.idle.seconds),
+      deviceShare: round(whole('deviceSeconds') / whole('seconds'), 2),
+      callsPerKey: round(whole('calls') / keys, 1),
+    },
   });
-  const againstBaseline = caseResult({
-    ...LOWER,
-    name: 'data-keys-earlier',
-    ratio: typical(({ own, earlier }) => wholeSeconds(own) / (earlier ? wholeSeconds(earlier) : Number.NaN)),
-    goal: GOALS.earlier,
-    unit: 'share',
-    ...(baseline ? {} : { notMeasured: 'needs --baseline DIR' }),
-    detail: { keys, cutOverSeconds: detailOf('cut-over').seconds ?? 0, idleSeconds: detailOf('idle').seconds ?? 0 },
-  });
-  return [proving, againstBaseline];
 }
 
 export function dataKeyGrowthCases(options: DataKeyOptions): CaseResult[] {
@@ -80,7 +74,8 @@ export function dataKeyGrowthCases(options: DataKeyOptions): CaseResult[] {
   ];
 }
 
-function migrate(options: DataKeyOptions, main = inPackage('dist/main.js')): Costs {
+function migrate(options: DataKeyOptions): Costs {
+  const main = inPackage('dist/main.js');
   return withJob(options, (job) => {
     const rewrap = job.measure(main, 'migrate --yes', WAITS_FOR_CUT_OVER);
     const cutOver = job.measure(main, 'migrate --cut-over --yes', 0);
@@ -89,8 +84,8 @@ function migrate(options: DataKeyOptions, main = inPackage('dist/main.js')): Cos
   });
 }
 
-function withJob<T>({ dir, module, keys }: DataKeyOptions, use: (job: DataKeyJob) => T): T {
-  const job = new DataKeyJob(dir, module, keys);
+function withJob<T>({ dir, module, keys, delayMs }: DataKeyOptions, use: (job: DataKeyJob) => T): T {
+  const job = new DataKeyJob(dir, module, keys, delayMs);
   try {
     return use(job);
   } finally {

@@ -10,7 +10,7 @@ import { compiled } from './compile.ts';
  */
 const TYPICAL_SEED = 5;
 
-const HEADER_BYTES = 16;
+export const METER_HEADER_BYTES = 16;
 const NAME_BYTES = 24;
 const ROW_BYTES = NAME_BYTES + 16;
 
@@ -40,7 +40,7 @@ export function readMeter(file: string): MeterReading {
   const numberAt = (offset: number): number => Number(bytes.readBigUInt64LE(offset));
   const counts = new Map<string, number>();
   const cpuSeconds = new Map<string, number>();
-  for (let start = HEADER_BYTES; start < bytes.length; start += ROW_BYTES) {
+  for (let start = METER_HEADER_BYTES; start < bytes.length; start += ROW_BYTES) {
     const name = bytes.toString('latin1', start, start + NAME_BYTES).replace(/\0+$/, '');
     const count = numberAt(start + NAME_BYTES);
     if (count > 0) counts.set(name, count);

@@ -2,48 +2,48 @@
 
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { runByHandLoop } from './by-hand-loop.ts';
-import { type CaseOptions, type CaseResult, caseResult, median, round } from './case.ts';
-import { inPackage } from './compile.ts';
-import { Job, type Sample, typicalTimes } from './metered-job.ts';
+import { type CaseOptions, type CaseResult, caseResult, median, round, SCRIPT_GOALS } from './case.ts';
+import { benchProgram, inPackage } from './compile.ts';
+import { Job, type JobCommand, type Sample, typicalTimes } from './metered-job.ts';
 import { makeSoftHsmTokens } from './softhsm-tokens.ts';
-import { Stopwatch, type Times } from './stopwatch.ts';
 
-/** `migrate` on SoftHSM, against a shell loop that moves `loopKeys` keys. */
+/** `migrate` on SoftHSM, against a script that moves the same keys. Each device call waits `delayMs`. */
 export async function migrateCase(
   module: string,
-  { keys, loopKeys, rounds, dir, progress }: CaseOptions & { readonly loopKeys: number },
+  { keys, delayMs, rounds, dir, progress }: CaseOptions & { readonly delayMs: number },
 ): Promise<CaseResult> {
+  const name = delayMs === 0 ? 'migrate' : 'migrate-network';
   const template = mkdtempSync(join(dir, 'migrate-'));
   makeSoftHsmTokens(template, keys);
-  const stopwatch = new Stopwatch(dirname(module));
-  const done: { readonly loop: Times; readonly migrate: Sample }[] = [];
-  for (let number = 1; number <= rounds; number += 1) {
-    progress(`migrate: round ${number} of ${rounds}, ${keys} keys`);
-    const loop = await runByHandLoop(loopKeys, dir, stopwatch);
-    const job = new Job(dir, { module, tokens: join(template, 'tokens') }, 0);
-    done.push({ loop, migrate: await job.measure({ line: 'migrate --yes' }) });
+  const measure = async (command: JobCommand): Promise<Sample> => {
+    const job = new Job(dir, { module, tokens: join(template, 'tokens') }, delayMs);
+    const sample = await job.measure(command);
     job.remove();
+    return sample;
+  };
+  const done: Readonly<Record<'script' | 'migrate', Sample>>[] = [];
+  for (let number = 1; number <= rounds; number += 1) {
+    progress(`${name}: round ${number} of ${rounds}, ${keys} keys`);
+    const script = await measure({ program: benchProgram('script'), line: `keys ${module}` });
+    done.push({ script, migrate: await measure({ line: 'migrate --yes' }) });
   }
-  const ratiosOf = (time: keyof Times): number[] =>
-    done.map(({ loop, migrate }) => loop[time] / loopKeys / (migrate[time] / keys));
+  const ratios = done.map(({ script, migrate }) => script.seconds / migrate.seconds);
   return caseResult({
-    name: 'migrate',
+    name,
     keysPerSecond: round(keys / median(done.map(({ migrate }) => migrate.seconds))),
-    ratio: median(ratiosOf('seconds')),
-    goal: 5,
+    ratio: median(ratios),
+    goal: delayMs === 0 ? SCRIPT_GOALS.local : SCRIPT_GOALS.network,
     better: 'higher',
     unit: 'times',
     detail: {
       keys,
-      ratios: ratiosOf('seconds').map((ratio) => round(ratio, 2)),
-      cpuRatio: round(median(ratiosOf('cpuSeconds')), 2),
+      delayMs,
+      ratios: ratios.map((ratio) => round(ratio, 2)),
       ...typicalTimes(done.map(({ migrate }) => migrate)),
-      loopKeys,
-      loopSeconds: round(median(done.map(({ loop }) => loop.seconds)), 2),
-      loopCpuSeconds: round(median(done.map(({ loop }) => loop.cpuSeconds)), 2),
+      scriptSeconds: round(median(done.map(({ script }) => script.seconds)), 2),
+      scriptCpuSeconds: round(median(done.map(({ script }) => script.cpuSeconds)), 2),
     },
   });
 }

@@ -1,11 +1,11 @@
-/** Two SoftHSM tokens, the source with keys to move. Each key pair has a certificate. */
-import { aPair, write } from '../test/support/modules/object-kinds.ts';
-import { CK, type Handle, MECHANISM, PlainModule } from '../test/support/modules/plain-module.ts';
+/** Two SoftHSM tokens, the source with keys to move. */
+import { aPair, aSecret, type PairKind, type SecretKind, write } from '../test/support/modules/object-kinds.ts';
+import { CK, type Handle, KEY, MECHANISM, PlainModule } from '../test/support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 
 export const BENCH_PIN = 'bench-pin';
-/** With `stray`, each EC pair has the certificate of another key, for which keyferry searches the token. */
-export type KeyKind = 'aes' | 'ec-pair' | 'stray';
+/** With `stray`, each EC pair has the certificate of another key, for which keyferry searches the token. With `mixed`, ten keys are six AES keys, an HMAC key, two EC pairs and an RSA pair. */
+export type KeyKind = 'aes' | 'ec-pair' | 'stray' | 'mixed';
 
 /**
  * The tokens are called `source` and `target`. Sets SOFTHSM2_CONF for this process and its children, and returns it. No
@@ -22,6 +22,7 @@ export function makeSoftHsmTokens(dir: string, count: number, kind: KeyKind = 'a
       const label = `payments-${index}`;
       const id = Buffer.from([index >> 24, index >> 16, index >> 8, index]);
       if (kind === 'aes') generateAesKey(module, session, label, id);
+      else if (kind === 'mixed') write(module, session, { ...mixedKey(label, index), id });
       else {
         const certified = aPair(label, 'P-256', { certificates: 1 });
         const pair = kind === 'stray' ? aPair(label, 'P-256') : certified;
@@ -32,6 +33,13 @@ export function makeSoftHsmTokens(dir: string, count: number, kind: KeyKind = 'a
     module.finalize();
   }
   return conf;
+}
+
+function mixedKey(label: string, index: number): SecretKind | PairKind {
+  const place = index % 10;
+  if (place < 6) return aSecret(label, KEY.AES, place < 2 ? 16 : 32);
+  if (place === 6) return aSecret(label, KEY.GENERIC_SECRET, 32);
+  return aPair(label, place === 7 ? 'rsa-2048' : place === 8 ? 'P-256' : 'P-384');
 }
 
 function generateAesKey(module: PlainModule, session: Handle, label: string, id: Buffer): void {

@@ -18,10 +18,18 @@ export class Stopwatch {
     this.#program = compiled('stopwatch.c', join(dir, 'stopwatch'));
   }
 
-  /** Rejects unless the command ends with exit code 0. */
-  async time(command: readonly string[], cwd: string, env: NodeJS.ProcessEnv): Promise<Times> {
+  /** Rejects unless the command ends with this exit code. */
+  async time(command: readonly string[], cwd: string, env: NodeJS.ProcessEnv, exitCode = 0): Promise<Times> {
     const file = join(cwd, 'times');
-    await promisify(execFile)(this.#program, [file, ...command], { cwd, env });
+    const { code, stderr } = await promisify(execFile)(this.#program, [file, ...command], {
+      cwd,
+      env,
+      maxBuffer: 1 << 28,
+    }).then(
+      (output) => ({ ...output, code: 0 }),
+      (error: { code: number; stderr: string }) => error,
+    );
+    if (code !== exitCode) throw new Error(`${command.join(' ')} ended with ${code}:\n${stderr.slice(-2000)}`);
     const [seconds = Number.NaN, cpuSeconds = Number.NaN] = readFileSync(file, 'latin1').split(' ').map(Number);
     return { seconds, cpuSeconds };
   }
