@@ -5,6 +5,7 @@
 
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf } from '../device/conventions.ts';
+import { plainLabel } from '../playbook/plain-label.ts';
 import { applicationName } from '../primitives/keys/application-name.ts';
 import { type KeyRecord, type Locator, labelHex, locatorName, type NewName } from '../primitives/keys/key-record.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
@@ -59,6 +60,17 @@ export function givenNames({ ledger }: GateContext, old: OldKey, { on, locator }
   const first = (ledger.names.formerNames(arrival.locator).at(-1) ?? arrival.locator)[part];
   if (part === 'id' && !isChosenId(old.bound, on.bound, first === record.locator.id)) return [];
   return listed === undefined ? [first] : [listed, first];
+}
+
+/** The default of the input `alias_prefix` in the shipped playbooks. */
+const ALIAS_PREFIX = 'alias/keyferry/';
+
+/** Returns the alias that the shipped playbooks give to the copy or successor in a key service. */
+export function usualAlias(ledger: Ledger, record: KeyRecord): string {
+  const [prefix = ALIAS_PREFIX] = ledger
+    .choicesOf(record.locator.serial)
+    .flatMap(({ inputs }) => inputs.alias_prefix ?? []);
+  return prefix + plainLabel((listedName(ledger, record)?.label ?? record.label) || record.id || 'unnamed');
 }
 
 /** Returns a key from elsewhere that has a label or an id which the new key has given up, or null. */

@@ -10,7 +10,7 @@ import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
 import type { GateContext } from '../context.ts';
 import type { DeviceIndex } from '../device-index.ts';
-import { givenNames, type NewKey, rivalOfGivenName } from '../given-names.ts';
+import { givenNames, type NewKey, rivalOfGivenName, usualAlias } from '../given-names.ts';
 import type { OldKey } from '../old-key.ts';
 import {
   formerPublicObjectsOn,
@@ -199,17 +199,28 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     return label === '' || other === undefined ? null : { by: 'given-label', key: other };
   }
 
-  /** Only the run that has set an alias knows it. An alias that somebody has deleted finds no wrong key. */
+  /**
+   * The run that has set an alias knows it. Without that run, a key that has no alias may have lost the usual one. An
+   * alias that somebody has deleted finds no wrong key.
+   */
   async #rivalByAlias(): Promise<Fact<Rival | null>> {
     const { device, description } = this.holder;
     const ownId = this.record.locator.id;
     const arrival = this.#old.entry?.arrivals.find(({ locator }) => locator.serial === description.serial);
-    const alias = arrival?.by.aliases?.get(arrival.locator.id);
-    if (alias === undefined || !hasAliases(device)) return CANNOT_HAVE;
+    const recorded = arrival?.by.aliases?.get(arrival.locator.id);
+    const isOfRun = arrival !== undefined && arrival.by.run !== null;
+    if ((isOfRun && recorded === undefined) || !hasAliases(device)) return CANNOT_HAVE;
     const listed = await this.#on.once('aliases', () => device.listAliases());
+    if (recorded === undefined) {
+      const alias = usualAlias(this.#context.ledger, this.#old.record);
+      const id = listed.get(alias);
+      if (id === undefined || id === ownId) return CANNOT_HAVE;
+      const aliased = await this.#on.once('aliased keys', async () => new Set(listed.values()));
+      return aliased.has(ownId) ? CANNOT_HAVE : known({ by: 'usual-alias', alias, id, ownId });
+    }
     // The list may be older than the last change of the alias.
-    const id = listed.get(alias) === ownId ? ownId : await device.keyOfAlias(alias, ownId);
-    return known(id === null || id === ownId ? null : { by: 'alias', alias, id, ownId });
+    const id = listed.get(recorded) === ownId ? ownId : await device.keyOfAlias(recorded, ownId);
+    return known(id === null || id === ownId ? null : { by: 'alias', alias: recorded, id, ownId });
   }
 
   async hash(): Promise<Fact<Purpose>> {

@@ -83,9 +83,12 @@ function sharedName(copy: CopyDescription): Open {
 }
 
 function takenName(copy: CopyDescription, rival: Exclude<Rival, { by: 'label-and-id' }>): Open {
-  if (rival.by === 'alias') {
+  if ('alias' in rival) {
     const fact = `${rival.alias} ${copy.place} names another key (${rival.id}), so applications get the wrong one`;
-    return open('taken-name', `${fact}; point it to the key ${rival.ownId} again with the tool of the device`);
+    const way = `point it to the key ${rival.ownId} again with the tool of the device`;
+    const otherwise =
+      ', or if its applications never had that alias, give the key another one with the column new-label';
+    return open('taken-name', `${fact}; ${way}${rival.by === 'usual-alias' ? otherwise : ''}`);
   }
   if ('key' in rival) {
     const [part, noun] = [

@@ -83,6 +83,7 @@ export const IN_CI: readonly Pinned[] = [
     ),
     hasTwoComputers: true,
   },
+  pin('an alias is taken after the loss of the state', 'kms', 1, 'foreign-label target ec', 'revert'),
   pin('an AES key in KMS is relabelled after the loss of the state', 'kms', 1, 'revert', 'relabel source aes'),
   pin(
     'a key of a restored YubiHSM gets a second name',
