@@ -8,10 +8,10 @@ import { type OWN_INPUTS, STAGES } from '../../src/playbook/stages.ts';
 import { groupBy } from '../../src/primitives/lists-by-key.ts';
 import { cell, sentence } from './shape-table.ts';
 
-/** The migration refuses `prefix` and `trust`, and gives each stage the others from its own fields. */
-const NOT_FOR_USERS = ['prefix', 'trust', 'folder', 'files', 'manifest', 'user', 'also_extractable'];
+/** A migration refuses these inputs, or sets them itself for each stage. */
+const NOT_FOR_USERS = ['prefix', 'trust', 'without_successor', 'folder', 'files', 'manifest', 'user'];
 
-/** The meanings of the inputs that the migration reads itself. They count where no playbook declares the input. */
+/** The meanings of the inputs that the migration reads itself. They apply where no playbook declares the input. */
 const OWN_MEANINGS: Readonly<Record<(typeof OWN_INPUTS)[number], string>> = {
   allow_changed: 'Differences that new certificates may have from the old ones, such as names,issuer:r11.',
   without_certificates: 'Moves keys without their certificates.',

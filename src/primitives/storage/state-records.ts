@@ -280,7 +280,7 @@ export const STATE_RECORDS = {
   },
   'device-test': {
     path: 'device-tests/*.mark',
-    holds: 'The mark of the keys that `devices test` creates on a device.',
+    holds: 'The mark of the keys that `devices --test` creates on a device.',
     format: 'text',
     shared: 'local',
     ifCopied: VALID,
