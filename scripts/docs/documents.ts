@@ -4,6 +4,7 @@ import { loadAdapters } from '../../src/operations/project/registry.ts';
 import { generateActionDocs } from './action-docs.ts';
 import { generateCatalogue } from './catalogue.ts';
 import { generateCommandLineDocs } from './command-line-docs.ts';
+import { deviceTable } from './device-table.ts';
 import { generateDevicesFileDocs } from './devices-file-docs.ts';
 import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
 import { generateFindingDocs } from './finding-docs.ts';
@@ -17,6 +18,7 @@ import { generateStateDocs } from './state-docs.ts';
 
 const ADAPTERS = await loadAdapters();
 const CATALOGUE = await generateCatalogue();
+const DEVICES = await deviceTable(ADAPTERS);
 const INPUTS = await inputTable();
 
 export function generateDocuments(): readonly GeneratedFile[] {
@@ -28,7 +30,7 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generateFindingDocs(),
     generateLimitDocs(),
     generateReadme(),
-    generateRouteDocs(),
+    generateRouteDocs(DEVICES),
     generateStateDocs(),
     CATALOGUE,
     ...generateManPages(),

@@ -68,7 +68,10 @@ const DEVICES = table([
   ['Attempts while a device is busy, unless the step has `retry.attempts`', count(TRANSIENT_ATTEMPTS)],
   ['The same on a service with request quotas, such as AWS KMS', count(QUOTA_ATTEMPTS)],
   ['The pause between two attempts', minutes(MAX_BACKOFF_MS)],
-  ['The default for the sessions on a device, and for the keys that a command such as `check` examines at once', count(DEFAULT_SESSIONS)],
+  [
+    'The default for the sessions on a device, and for the keys that a command such as `check` examines at once',
+    count(DEFAULT_SESSIONS),
+  ],
 ]);
 
 export const generateLimitDocs = (): GeneratedFile => ({

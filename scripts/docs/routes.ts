@@ -23,7 +23,7 @@ interface Obstacle {
   readonly text: string;
 }
 
-/** The first one that concerns a cell counts. */
+/** The first one that concerns a cell applies. */
 const OBSTACLES: readonly Obstacle[] = [
   {
     concerns: ({ source, kind }) => source === 'yubihsm' && kind === 'HMAC',
@@ -51,7 +51,7 @@ export const playbookTo = (target: string): string =>
 /** All keys of a key file are exportable, so none of them needs a successor. */
 export const REPLACED = [...HSMS, 'vault', 'kms'] as const;
 
-export function generateRouteDocs(): GeneratedFile {
+export function generateRouteDocs(devices: string): GeneratedFile {
   const cell = (source: Cell['source'], target: Cell['target']): string =>
     KINDS.map((kind) => {
       const obstacle = obstacleOf({ source, target, kind });
@@ -64,5 +64,5 @@ export function generateRouteDocs(): GeneratedFile {
     '',
     ...OBSTACLES.map(({ text }, index) => `${index + 1}. ${text}`),
   ];
-  return withGeneratedParts('docs/2-move/mechanisms.md', { routes: table.join('\n') });
+  return withGeneratedParts('docs/2-move/mechanisms.md', { devices, routes: table.join('\n') });
 }
