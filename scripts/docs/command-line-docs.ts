@@ -20,7 +20,7 @@ const INTRODUCTION = `# The command line
 This page lists every command with its options, and then the exit codes and the output for scripts. \`keyferry COMMAND --help\` explains one command in more
 detail, with examples. If you are new to keyferry, read [how a migration works](../1-start/how-it-works.md).
 
-A script that follows this manual keeps working in later versions. We break that only where users gain from it, and then [the upgrade page](../upgrade.md) gives
+A script that follows this manual keeps working in later versions. We break that only where users gain from it, and then [the changelog](../../CHANGELOG.md) gives
 the step to take. Whatever keyferry has stored opens in every later version.
 
 keyferry writes results to stdout, and writes progress and errors to stderr. The output has no colours if it goes to a pipe, or if the variable \`NO_COLOR\` is
