@@ -154,6 +154,9 @@ explanation:
 
 \`keyferry keys\` also prints the fields \`curve\`, \`algorithm\` and \`restrictions\` for each key that has them. \`algorithm\` is the exact type of a key whose \`type\`
 is \`other\`.
+
+For one device, \`keyferry devices --test\` prints the fields \`cases\` and \`left\`, and for two it prints \`kinds\` with their \`trials\`. Each case has a \`name\`, a
+\`reason\`, a \`detail\`, and the \`status\` \`passed\`, \`failed\`, \`skipped\` or \`not-run\`.
 `;
 }
 

@@ -531,7 +531,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option(...SHOWN_OWNER)
     .option(...SHOWN_WAVE)
     .option('--verbose', 'show all reasons, notes and tasks; a terminal otherwise gets a short form', false)
-    .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its way on')
+    .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its remedy')
     .option(
       '--without-computer <NAME>',
       'with --journal: state that this computer is gone, and set aside its objections; the evidence records that',

@@ -29,7 +29,7 @@ export async function conversionNotes(manifest: string, files: readonly SourceFi
   if (unclear.length > 0 && new Alphabets(manifest).of(undefined).length === 0)
     add(
       unclear,
-      'no row shows whether the text is base64 or base64url, so it counts as base64. The column "encoding" can say otherwise',
+      'no row shows whether the text is base64 or base64url, so keyferry assumes base64. The column "encoding" can say otherwise',
     );
   add(
     open.filter(isCms),

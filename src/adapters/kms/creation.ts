@@ -52,7 +52,7 @@ export const CREATION_INPUT = object({
     kind: 'enum',
     values: ['none', ...KMS_HASHES],
     description:
-      'The hash of an HMAC key, if neither its source nor its row in a list names one. none: its length decides',
+      'The hash of an HMAC key, unless its source key or its row in a list specifies it. none: its length decides',
   }),
   label: optional(text('Label. Default: the label of the source key')),
   description: optional(text('Description. Default: the label')),

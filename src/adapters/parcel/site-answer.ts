@@ -47,7 +47,7 @@ function filesOf(parcel: Parcel, old: KeyRef): readonly Packed[] | string {
   if (files.length > 0) return files.sort((one, other) => revisionOf(other.file) - revisionOf(one.file));
   return named.every((packed) => holds(parcel, packed, old) === false)
     ? `no file of this key in ${folder}: the key that was packed under its name has other material; pack it again`
-    : `it cannot be compared with its file in ${folder}, so no receipt counts for it; ` +
+    : `it cannot be compared with its file in ${folder}, so no receipt is valid for it; ` +
         'use the state directory that packed it, or pack it again';
 }
 
@@ -122,9 +122,9 @@ export async function answerAbout(parcel: Parcel, old: KeyRef): Promise<SiteAnsw
   if (typeof files === 'string') return files;
   const answered = newestAnswer(parcel, files);
   const problem = (answered?.packed ?? files[0])?.problem;
-  if (problem) return no(`its file in ${parcel.folder} does not count: ${problem}`);
+  if (problem) return no(`its file in ${parcel.folder} is not accepted: ${problem}`);
   if (!parcel.hasSigners)
-    return no(`receipts count only with a signature; add signed-by to ${parcel.name} in the devices file`);
+    return no(`receipts are valid only with a signature; add signed-by to ${parcel.name} in the devices file`);
   if (answered === undefined)
     return no(
       'no receipt with the signature of a person in signed-by; ' +

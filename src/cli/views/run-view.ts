@@ -71,7 +71,8 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
   ];
 }
 
-const ON_THEIR_WAY = 'A key on its way may be on the target already. It counts when the run has finished its steps.';
+const ON_THEIR_WAY =
+  'A key on its way may be on the target already. It is counted once the run has finished its steps.';
 
 const NAMED_UNUSABLE = 5;
 const NAMED_LASTING = 3;

@@ -178,7 +178,7 @@ export async function requestSignatures(
     );
   const unused = standing.requests.find(({ state, usedBy }) => state === 'approved' && usedBy.size === 0);
   if (unused !== undefined)
-    throw refusal(`The plan has all its signatures, which count until ${expiryText(unused.expiresAt)}.`);
+    throw refusal(`The plan has all its signatures, which are valid until ${expiryText(unused.expiresAt)}.`);
   let request = waitingRequest(standing, options);
   if (request === undefined) {
     const { unreadableRuns } = standing;

@@ -101,7 +101,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   decision: needInWords,
   certificates,
   'changed-certificates': (task) =>
-    `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so they do not count.`,
+    `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so keyferry rejects them.`,
   'shared-iv': ({ count }) =>
     `${quantity(count, 'listed file')} ${count === 1 ? 'shares its IV with another one' : 'share an IV'}, and the cut-over gives each a new one. An application with a built-in IV would then read wrong data. If the applications take their IVs from the new manifest, accept that with allow_lost. Otherwise let them convert these files, and remove the rows.`,
   'file-cut-over': (task, { to }) =>
@@ -255,7 +255,7 @@ const whyNoStatementOf = (kind: StatementKind, text = ''): string | null =>
 function uselessStatement(kind: StatementKind, { objects }: Task, { choices }: FollowedMigration): string {
   const [own] = objects.flatMap(({ name }) => choices.decisions.of(kind, name));
   if (own !== undefined && kind === 'trust-statement')
-    return ' A statement does not count if its name fits several keys, or if it was made for another key or successor. Write the new one in other words.';
+    return ' A statement is ignored if its name fits several keys, or if it was made for another key or successor. Write the new one in other words.';
   if (own !== undefined)
     return ` The statement in ${own.place} does not cover a key that has appeared since, or has taken the name of another one. Ask its owner, and write a new one in other words.`;
   const text = choices.inputs[kind];

@@ -28,7 +28,7 @@ export interface StateRecord {
   readonly isHistory?: true;
 }
 
-const VALID = 'It counts in the copy too.';
+const VALID = 'It is valid in the copy too.';
 const NO_EFFECT = 'Nothing is lost.';
 
 const lock = <const Path extends string>(path: Path, holds: string) =>
@@ -44,7 +44,7 @@ export const STATE_RECORDS = {
     format: 'SQLite',
     version: 2,
     shared: 'journal',
-    ifCopied: 'It counts in the copy too. Without a database, neither folder learns what the other does later.',
+    ifCopied: 'It is valid in the copy too. Without a database, neither folder learns what the other does later.',
     ifLost: 'The run cannot be resumed or rolled back. keyferry forgets its successors, files and switch-offs.',
     isHistory: true,
   },
@@ -209,7 +209,7 @@ export const STATE_RECORDS = {
     format: 'text',
     shared: 'local',
     ifCopied: VALID,
-    ifLost: 'No receipt counts for such a secret until you pack it again.',
+    ifLost: 'No receipt is accepted for such a secret until you pack it again.',
   },
   'parcel-question': {
     path: 'parcels/*.question.txt',
@@ -217,7 +217,7 @@ export const STATE_RECORDS = {
     format: 'text',
     shared: 'local',
     ifCopied: VALID,
-    ifLost: 'No receipt counts as recent. Ask again.',
+    ifLost: 'No receipt is recent enough. Ask again.',
   },
   'parcel-files': {
     path: 'parcels/*.txt',
@@ -249,7 +249,7 @@ export const STATE_RECORDS = {
     format: 'JSON',
     version: 2,
     shared: 'local',
-    ifCopied: 'It counts in the copy too, but neither folder learns of later refusals in the other.',
+    ifCopied: 'It is valid in the copy too, but neither folder learns of later refusals in the other.',
     ifLost: 'keyferry may try a refused PIN once more, which brings the token closer to locking.',
   },
   'refused-pins-lock': lock('refused-pins.lock.db', 'The lock of the refused PINs.'),
@@ -267,7 +267,7 @@ export const STATE_RECORDS = {
     holds: 'A process that calls a PKCS#11 module for keyferry.',
     format: 'JSON',
     shared: 'local',
-    ifCopied: 'It counts only while that process lives on this computer.',
+    ifCopied: 'It is valid only while that process lives on this computer.',
     ifLost: 'After a kill, keyferry does not wait for the last call of that process.',
   },
   'remote-process': {

@@ -205,7 +205,7 @@ export class LeaveList {
     const place = this.#spacedLabels.get(label);
     if (place === undefined) return undefined;
     const [spaced, trimmed] = [label, label.trim()].map((text) => JSON.stringify(text));
-    return `${place}: the row may mean the object ${spaced}, but spaces at the edge of a cell do not count, so it names ${trimmed}; give the row the id of its object`;
+    return `${place}: the row may mean the object ${spaced}, but spaces at the edge of a cell are ignored, so it names ${trimmed}; give the row the id of its object`;
   }
 
   #rowsNaming(object: NamedObject): readonly Match[] {

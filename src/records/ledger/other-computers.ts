@@ -158,7 +158,7 @@ export class OtherComputers implements SharedRecords {
   }
 
   async #whyStanding(objection: StandingObjection, seenAt: number | undefined): Promise<string | null> {
-    if (this.#checking === undefined) return 'settle that, and check again';
+    if (this.#checking === undefined) return 'fix that, and check again';
     const { check, file, finding } = objection;
     if (check.computer === this.#checking.dismissed) return null;
     if (seenAt !== undefined && seenAt <= faultSeenAt(finding, check.head, this.#sharesAnswers(check)))

@@ -137,7 +137,7 @@ test.each(['another row', 'a correction'])('a DEK that fits both alphabets gets 
   writeUrlKey(fixture, 'b', /_/);
   list(fixture, 'deks', source === 'another row' ? [KW, { ...KW, path: 'b' }] : [KW]);
   if (source === 'a correction') {
-    expect(await screenOf(fixture, 'migrate', '--yes', ...ALL)).toMatch(/^exit 0.*it counts as base64\./);
+    expect(await screenOf(fixture, 'migrate', '--yes', ...ALL)).toMatch(/^exit 0.*keyferry assumes base64\./);
     list(fixture, 'deks', [{ ...KW, encoding: 'base64url' }]);
     expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*another encoding/);
   }

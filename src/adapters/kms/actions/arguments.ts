@@ -16,8 +16,7 @@ export const aliasShape = {
 
 export const earlierAliasField = optional({
   kind: 'string',
-  description:
-    'Another alias that an earlier run may have given to the key. It counts as long as `alias` does not exist',
+  description: 'Another alias that an earlier run may have given to the key. It is used if `alias` does not exist',
 });
 
 /** Returns undefined unless the step names another alias that can exist. */

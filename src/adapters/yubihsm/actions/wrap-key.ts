@@ -130,7 +130,7 @@ function lostNameNotes({ info }: HsmObject): readonly Finding[] {
   const target = metaTargetOf({ type: kindOf(info).type, label: labelHexOf(info) });
   if (target === undefined || target.sequence === 0) return [];
   const reason =
-    `holds the PKCS#11 id or label of ${objectName(target)}, which counts only while that key has the sequence ${target.sequence}; ` +
+    `holds the PKCS#11 id or label of ${objectName(target)}, which is valid only while that key has the sequence ${target.sequence}; ` +
     'on a new device the key gets the sequence 0, so restore with allow_lost=name, and set CKA_ID and CKA_LABEL again';
   return [note(reason)];
 }

@@ -70,7 +70,7 @@ export const syncRepair = adminAction({
     try {
       const remaining = admin.nodes.repair(args.from ?? null);
       if (remaining.length === 0) return done({});
-      throw admin.fail('out-of-sync', `some differences could not be mended: ${remaining.join('; ')}.`, {
+      throw admin.fail('out-of-sync', `some differences could not be repaired: ${remaining.join('; ')}.`, {
         outcome: 'applied',
       });
     } catch (error) {
