@@ -6,8 +6,9 @@
 import { expect, test } from 'vitest';
 import { PAGES, textOf } from './page.ts';
 
-const MAX_WORDS = 60_000;
+const MAX_WORDS = 55_000;
 const MAX_WORDS_OF_PAGE = 5_000;
+const MAX_WORDS_OF_UPGRADE = 2_000;
 /** The README, the index, the introductions of the reference, and about 35 pages. */
 const MAX_PAGES = 40;
 
@@ -29,7 +30,11 @@ test('only written words count', () => {
 test('the manual stays within its words and pages', async ({ annotate }) => {
   const total = WRITTEN.reduce((sum, { words }) => sum + words, 0);
   await annotate(`The manual has ${total} written words on ${WRITTEN.length} pages.`);
-  expect(total).toBeLessThanOrEqual(MAX_WORDS);
+  expect(total).toBeLessThan(MAX_WORDS);
   expect(WRITTEN.length).toBeLessThanOrEqual(MAX_PAGES);
   expect(WRITTEN.filter(({ words }) => words > MAX_WORDS_OF_PAGE)).toEqual([]);
+});
+
+test('the upgrade page stays short enough to read at each upgrade', () => {
+  expect(writtenWords(textOf('docs/upgrade.md'))).toBeLessThanOrEqual(MAX_WORDS_OF_UPGRADE);
 });
