@@ -37,4 +37,4 @@ finally:
       path: "${{ inputs.manifest }}.new"
 
 policy:
-  concurrency: 16
+  concurrency: 64

@@ -163,6 +163,6 @@ finally:
     with: { key: "${{ steps.pair.public_key }}" }
 
 policy:
-  concurrency: 16
+  concurrency: 64
   ramp: [1, 10, 100%]
   stop-when: failed > 10 && failed_share > 0.05

@@ -6,6 +6,7 @@ import { type CallOutcome, KeyferryError } from '../../primitives/errors/keyferr
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import type { ActionCall, ActionResult, DeviceDescription, InventoryQuery, KeyDevice } from '../adapter.ts';
 import { deviceOver } from '../kit/device-methods.ts';
+import { CHECK_REWRAP, FIND_KEY } from '../kit/kek-contract.ts';
 import { fromWire, type HostRequest, type InventoryBatch, type ToHost, toWire } from './messages.ts';
 
 /** The engine's side of one process that serves an open device. */
@@ -36,9 +37,12 @@ export interface HostedDeviceOptions {
   start(isFirst: boolean): Promise<DeviceHost>;
 }
 
+const LOOKUPS: ReadonlySet<string> = new Set([FIND_KEY.name, CHECK_REWRAP.name]);
+
 export class HostedDevice {
   readonly #options: HostedDeviceOptions;
   readonly #readActions: ReadonlySet<string>;
+  readonly #lookups = new Map<string, Promise<unknown>>();
   #host: DeviceHost | undefined;
   #reopening: Promise<DeviceHost> | undefined;
   #serial: string | undefined;
@@ -102,11 +106,24 @@ export class HostedDevice {
   }
 
   async #perform(call: ActionCall): Promise<unknown> {
+    if (LOOKUPS.has(call.action) && this.#readActions.has(call.action)) return await this.#lookUp(call);
     if (this.#readActions.has(call.action)) return await this.#read('perform', [call], call.action);
     const host = this.#host;
     if (host === undefined || this.#isClosed) throw this.#closedError();
     this.#hasWritten = true;
-    return fromWire(await host.request({ kind: 'call', method: 'perform', args: [toWire(call)] }, call.action, true));
+    const answer = host.request({ kind: 'call', method: 'perform', args: [toWire(call)] }, call.action, true);
+    // A lookup that began before the end of this change may have missed it.
+    return fromWire(await answer.finally(() => this.#lookups.clear()));
+  }
+
+  /** Equal lookups that run at the same time share one message, because thousands of files have the same few keys. */
+  #lookUp(call: ActionCall): Promise<unknown> {
+    const question = JSON.stringify([call.action, call.args]);
+    const running = this.#lookups.get(question);
+    if (running !== undefined) return running;
+    const answer = this.#read('perform', [call], call.action).finally(() => this.#lookups.delete(question));
+    this.#lookups.set(question, answer);
+    return answer;
   }
 
   async #close(): Promise<void> {

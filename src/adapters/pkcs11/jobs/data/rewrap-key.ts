@@ -145,19 +145,43 @@ export async function useOnce<T>(token: Token, dataKey: KeyFacts, use: (key: Key
   return result;
 }
 
-/** Creates a copy of a public key that can only wrap, and destroys it after `use`. */
+interface SharedKey {
+  readonly handle: Promise<Handle>;
+  users: number;
+}
+
+/** The copies of public keys that are in use, by their SPKI in hex. */
+const publicKeys = scopedState(() => new Map<string, SharedKey>());
+
+/** Gives `use` a copy of a public key that can only wrap. Overlapping calls share it, and the last one destroys it. */
 export async function withPublicKey<T>(
   token: Token,
   spki: Uint8Array,
   use: (handle: Handle) => Promise<T>,
 ): Promise<T> {
-  const template = [...sessionKeyTemplate(CKO.PUBLIC_KEY, CKK.RSA, { WRAP: true }), ...publicNumbers('rsa', spki)];
-  const handle = await token.pool.use((session) => token.module.C_CreateObject(session, template));
+  const [keys, name] = [publicKeys(token.login), hexOf(spki)];
+  const key = keys.get(name) ?? { handle: createPublicKey(token, spki), users: 0 };
+  const stopSharing = (): boolean => keys.get(name) === key && keys.delete(name);
+  keys.set(name, key);
+  key.users += 1;
   try {
-    return await use(handle);
+    return await use(await key.handle);
+  } catch (error) {
+    // The copy may have ended with its session.
+    stopSharing();
+    throw error;
   } finally {
-    await token.destroy(handle);
+    key.users -= 1;
+    if (key.users === 0) {
+      stopSharing();
+      await token.destroy(await key.handle);
+    }
   }
+}
+
+function createPublicKey(token: Token, spki: Uint8Array): Promise<Handle> {
+  const template = [...sessionKeyTemplate(CKO.PUBLIC_KEY, CKK.RSA, { WRAP: true }), ...publicNumbers('rsa', spki)];
+  return token.pool.use((session) => token.module.C_CreateObject(session, template));
 }
 
 async function requireDigest(token: Token, dataKey: KeyFacts, sha256: string): Promise<void> {
