@@ -121,8 +121,6 @@ export function listedKeys(
       if (matchesOf(row, former).length === 0) refuse(row, () => noMatch(row, present, device));
       continue;
     }
-    // The row of a destroyed key does not pass to a key that had this name before it.
-    if (matchesOf(row, former).length > 0 && matchesOf(row, indexOf(matches)).length === 0) continue;
     if (names.size > 1) {
       const ids = matches.slice(0, 3).map(({ type, id }) => `${type} with ${id === '' ? 'no id' : `id ${id}`}`);
       refuse(

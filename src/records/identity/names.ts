@@ -182,7 +182,7 @@ export class Names implements NamesOfKeys {
     return former.length === 0 ? formsOfKey(key) : [...new Set([key, ...former].flatMap(formsOfKey))];
   }
 
-  /** Notes a key that exists today. */
+  /** Notes a key that exists today, or that had this name when keyferry destroyed it. */
   notePresent(key: Locator): void {
     if (this.#isTaken.size === 0) return;
     for (const part of Object.values(partsOf(key))) if (this.#isTaken.has(part)) this.#isTaken.set(part, true);

@@ -219,7 +219,8 @@ export class Ledger {
     for (const { locator, destroyed, seen } of names.keys.length === 0 ? [] : this.keys()) {
       const listed = this.devices.get(locator.serial)?.listed ?? seen;
       const isListed = listed !== undefined && isAtLeast(seen, listed) && rankOf(listed) >= names.newestAt;
-      if (isListed && destroyed === undefined && !doubted.has(locatorName(locator))) names.notePresent(locator);
+      // The row of a destroyed key does not pass to a key that had this name before it.
+      if (destroyed !== undefined || (isListed && !doubted.has(locatorName(locator)))) names.notePresent(locator);
     }
     this.#noteLeftBehind();
     this.#forgetRestoredDevices();

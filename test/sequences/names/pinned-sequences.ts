@@ -27,6 +27,17 @@ export const IN_CI: readonly Pinned[] = [
     'relabel source fixed-aes',
     'revert',
   ),
+  pin(
+    'the row of a destroyed key stays its own',
+    'copies',
+    0,
+    'leave source ec',
+    'check',
+    'migrate --wave pilot',
+    'retire 1',
+    'shift source ec',
+    'relabel source aes',
+  ),
   pin('a secret gets a second name between two waves', 'copies', 1, 'second-name source aes'),
   pin('a replaced key is relabelled after step 1', 'mixed', 3, 'relabel source fixed-aes'),
   pin(
