@@ -1,74 +1,75 @@
 /**
- * The last step of the build: joins the compiled modules into the few files of dist/joined, from which the command line
- * and the device hosts run. Node.js needs several times as long to find and link the modules one by one. Nothing is
- * minified, and each module keeps its name and its comments. The library uses the single modules.
+ * The last step of the build: esbuild joins the compiled modules into dist/joined, from which the command line and the
+ * device hosts start faster. Nothing is minified, and a comment names the source of each part. A module that is
+ * imported on demand stays in a file that is loaded on demand. The library uses the single modules.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { crc32 } from 'node:zlib';
-import { moduleFunction } from './join/module-function.mjs';
-import { JOINED_PACKAGES, packageFunction } from './join/package-function.mjs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { build } from 'esbuild';
 
 const ROOT = join(import.meta.dirname, '..');
 /** Tests name a copy of dist/ into which they have put a fault. */
-const [, , DIST = join(ROOT, 'dist')] = process.argv;
+const DIST = resolve(process.argv[2] ?? join(ROOT, 'dist'));
 const JOINED = join(DIST, 'joined');
-const HOST = 'adapters/pkcs11/host/host-main.js';
 
-const read = (folder, path) => readFileSync(join(folder, path), 'utf8');
-const compiledName = (source) => source.replace(/\.ts$/, '.js');
+/**
+ * The entry points of each process. The first is its program. The second is a module that is changed from outside to
+ * kill the process at a certain moment: by the trials of a rehearsal in the command, and by tests in the device host.
+ */
+const PROGRAMS = [
+  ['process.js', 'simulators/state-file.js'],
+  ['adapters/pkcs11/host/host-main.js', 'adapters/pkcs11/native/native-cryptoki.js'],
+];
 
-// The compiler leaves the output of deleted sources in dist/.
-const names = readdirSync(join(ROOT, 'src'), { recursive: true })
-  .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
-  .map(compiledName)
-  .sort();
-const modules = new Map([
-  ...names.map((name) => [name, moduleFunction(name, read(DIST, name))]),
-  ...JOINED_PACKAGES.map((name) => [name, packageFunction(name, ROOT)]),
-]);
+/** Every migration loads these packages. All others are loaded from node_modules. */
+const JOINED_PACKAGES = [
+  '@exodus/bytes',
+  '@marcbachmann/cel-js',
+  'commander',
+  'get-east-asian-width',
+  'xstate',
+  'yaml',
+];
 
-const core = new Set(
-  read(ROOT, 'test/core-modules.txt')
-    .split('\n')
-    .map((line) => compiledName(line.replace(/^(?:src|node_modules)\//, ''))),
-);
-const ofHost = new Set([HOST]);
-for (const name of ofHost) for (const imported of modules.get(name)?.imports ?? []) ofHost.add(imported);
+const { dependencies, optionalDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+const packages = Object.keys({ ...dependencies, ...optionalDependencies });
 
-/** A plain move loads only the two files of the core. Each other folder has a file, which is loaded on demand. */
-function fileOf(name) {
-  if (ofHost.has(name)) return 'core-device';
-  if (core.has(name)) return 'core-command';
-  const [folder, inner] = dirname(name).split('/');
-  if (folder === '.') return 'library';
-  return folder === 'adapters' ? `adapters-${inner}` : folder;
+/** Gives each module the `import.meta.url` of its single file, so that the relative paths in it stay valid. */
+function withOwnAddress({ path }) {
+  if (!path.startsWith(DIST)) return undefined;
+  const address = `new URL('${relative(JOINED, path)}', import.meta.url).href`;
+  return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', address) };
 }
-
-const inAscii = (text) =>
-  text.replace(/[\u0080-\uffff]/g, (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 const files = new Map();
-const index = {};
-for (const file of new Set([...modules.keys()].map(fileOf))) {
-  const own = [...modules].filter(([name]) => fileOf(name) === file);
-  const entries = own.map(([name, { imports, text }]) => `"${name}": [${JSON.stringify(imports)}, ${text}],\n`);
-  const text = inAscii(`'use strict';\n({\n${entries.join('\n')}});\n`);
-  files.set(`${file}.js`, text);
-  index[file] = { checksum: crc32(text), modules: own.map(([name]) => name) };
+for (const entryPoints of PROGRAMS) {
+  const { outputFiles } = await build({
+    absWorkingDir: dirname(DIST),
+    entryPoints: entryPoints.map((name) => join(DIST, name)),
+    entryNames: '[name]',
+    outdir: JOINED,
+    bundle: true,
+    splitting: true,
+    format: 'esm',
+    platform: 'node',
+    external: packages.filter((name) => !JOINED_PACKAGES.includes(name)),
+    // The CommonJS packages require modules of Node.js.
+    banner: { js: 'const require = process.getBuiltinModule;' },
+    plugins: [{ name: 'own-address', setup: ({ onLoad }) => onLoad({ filter: /\.js$/ }, withOwnAddress) }],
+    // The comments with the paths of the files are then the same, wherever node_modules really is.
+    preserveSymlinks: true,
+    write: false,
+  });
+  for (const { path, text } of outputFiles) files.set(path, text);
 }
-files.set('index.json', `${JSON.stringify(index, null, 1)}\n`);
 
 // A command may start during the build, so it must never find half a file.
 mkdirSync(JOINED, { recursive: true });
-for (const [file, text] of files) {
-  const path = join(JOINED, file);
+for (const [path, text] of files) {
   if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
   writeFileSync(`${path}.new`, text);
   renameSync(`${path}.new`, path);
 }
 for (const name of readdirSync(JOINED)) {
-  // The caches of a file have its name, followed by a tag.
-  const [, file] = /^(.*\.js)(?:\.\w+\.cache)?$/.exec(name) ?? [];
-  if (file !== undefined && !files.has(file)) rmSync(join(JOINED, name), { force: true });
+  if (name !== 'cache' && !files.has(join(JOINED, name))) rmSync(join(JOINED, name), { force: true });
 }

@@ -47,7 +47,7 @@ async function start(): Promise<void> {
       hint: "Install a newer Node.js from https://nodejs.org, or use keyferry's archive, which brings its own.",
     });
   if (await hasPrintedHelp()) return;
-  const { importJoined } = await import('./primitives/storage/joined/load-joined.ts');
+  const { importJoined } = await import('./primitives/storage/joined.ts');
   await importJoined(new URL('./process.ts', import.meta.url));
 }
 

@@ -33,8 +33,6 @@ const EXCEPTIONS: ArchitectureExceptions = {
     'src/main.ts': 'the entry point, which ends the process if the composition root cannot be loaded',
     'src/process.ts': 'the composition root',
     'src/library/library-caller.ts': 'the composition root of the library, which only reads the environment',
-    'src/primitives/storage/joined/compile-cache.ts':
-      'it runs before the composition root, and obeys the switch of Node.js',
     'src/primitives/storage/program-environment.ts': 'the one place that says what other programs inherit',
     'src/adapters/pkcs11/host/serve-parent.ts':
       'the composition root of a device host: a process of its own, tied to the one that forked it',

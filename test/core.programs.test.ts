@@ -43,10 +43,7 @@ function createTokens(): Record<string, string> {
 
 /** Returns the source files of one of keyferry's modules, or the name of a package. Test support has neither. */
 function nameOf(url: string): string[] {
-  if (url.startsWith('#'))
-    return [/^#[^@].*\.js$/.test(url) ? url.replace(/^#(.*)js$/, 'src/$1ts') : `node_modules/${url.slice(1)}`];
   const path = relative(REPOSITORY, fileURLToPath(url));
-  if (path.startsWith('dist/joined/')) return [];
   if (path.startsWith('dist/')) return [path.replace(/^dist(.*)js$/, 'src$1ts')];
   // The SQLite package is loaded only if Node.js has no SQLite, and the name of koffi's binary contains the platform.
   if (/node_modules\/(?:@photostructure|node-gyp-build|@koromix)\//.test(path)) return [];
@@ -71,7 +68,4 @@ test('migrate loads only the listed modules', async ({ annotate }) => {
   const lines = sources.flatMap((path) => linesOf(join(REPOSITORY, path))).length;
   await annotate(`migrate loads ${lines} lines in ${sources.length} files.`);
   await expect(`${modules.join('\n')}\n`).toMatchFileSnapshot('core-modules.txt');
-  // The build puts the listed modules into these files. So after the list has grown, this holds with the next build.
-  const joined = loads.flatMap(([, url = '']) => /(?<=\/dist\/joined\/).*/.exec(url) ?? []);
-  expect([...new Set(joined)].sort()).toEqual(['core-command.js', 'core-device.js']);
 });

@@ -260,7 +260,7 @@ test('verify loads the adapters of its devices, and no others', async () => {
   const env = { LOADED_MODULES: log, NODE_OPTIONS: `--import=${recorder}` };
   const { code } = await startCli(['verify'], { cwd: bench.dir, env }).result;
   expect(code).toBe(0);
-  const adapters = readFileSync(log, 'utf8').match(/(?<=#adapters\/)[^/]+(?=\/adapter\.js$)/gm);
+  const adapters = readFileSync(log, 'utf8').match(/(?<=\/dist\/adapters\/)[^/]+(?=\/adapter\.js$)/gm);
   // The simulated devices use the neutral profile of the adapter for any PKCS#11 device.
   expect([...new Set(adapters)].sort()).toEqual(['cloudhsm', 'luna-classic', 'pkcs11']);
 });

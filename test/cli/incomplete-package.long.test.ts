@@ -1,11 +1,16 @@
 /** Tests that every command ends with a message and an exit code, whichever part of the package is missing. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ERROR_CODES } from '../../src/primitives/errors/codes.ts';
 import { MAIN, REPOSITORY } from '../support/cli/built-cli.ts';
+import { joinedFileOf } from '../support/cli/joined-files.mjs';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
+
+const fileOf = (module: string): string => relative(REPOSITORY, fileURLToPath(joinedFileOf(`dist/${module}`)));
+const STATUS = fileOf('cli/commands/status.js');
 
 let copy: string;
 beforeAll(() => {
@@ -39,10 +44,10 @@ function without<Result>(part: string, work: () => Result): Result {
 }
 
 test.each([
-  ['the command line', 'dist/joined/core-command.js'],
-  ['the index of the modules', 'dist/joined/index.json'],
-  ['the loader of the modules', 'dist/primitives/storage/joined/load-joined.js'],
-  ['the code of the command', 'dist/joined/cli.js'],
+  ['the command line', 'dist/joined/process.js'],
+  ['a part that all commands share', fileOf('primitives/errors/keyferry-error.js')],
+  ['the module that imports the joined files', 'dist/primitives/storage/joined.js'],
+  ['the code of the command', STATUS],
   ['the version', 'package.json'],
 ])('without %s, a command says what is missing and exits with 8', (_name, part) => {
   const { code, stderr } = without(part, () => keyferry('status', 'latest'));
@@ -58,19 +63,22 @@ test('without the playbooks, their list says what is missing and exits with 8', 
   expect([code, stderr]).toEqual([8, expect.stringMatching(/could not be loaded.*playbooks/)]);
 });
 
-test('without the code of the commands, an error keeps its message and its exit code', () => {
-  const { code, stderr } = without('dist/joined/cli.js', () => keyferry('stauts'));
+test('without the code that lays out errors, an error keeps its message and its exit code', () => {
+  const { code, stderr } = without(fileOf('cli/views/failure-view.js'), () => keyferry('stauts'));
   expect([code, stderr]).toEqual([2, expect.stringMatching(/^Error: .*stauts.*\[usage\].*status/s)]);
 });
 
-test('a part of another version is reported as such', () => {
-  const part = 'dist/joined/cli.js';
-  const other = readFileSync(join(copy, part), 'utf8').replace('function status(', 'function statue(');
-  const { code, stderr } = without(part, () => {
-    writeFileSync(join(copy, part), other);
+test.each([
+  ['is incomplete', (code: string) => code.slice(0, code.lastIndexOf('}'))],
+  // The name of each file has a hash of its content, so a part of another version imports other names.
+  ['belongs to another version', (code: string) => code.replace(/chunk-\w+/, 'chunk-ANOTHER2')],
+])('a part that %s is reported as such', (_name, change) => {
+  const other = change(readFileSync(join(copy, STATUS), 'utf8'));
+  const { code, stderr } = without(STATUS, () => {
+    writeFileSync(join(copy, STATUS), other);
     return keyferry('status', 'latest');
   });
-  expect([code, stderr]).toEqual([8, expect.stringMatching(/cli\.js is incomplete, or belongs to another build/)]);
+  expect([code, stderr]).toEqual([8, expect.stringMatching(/A part of keyferry could not be loaded/)]);
 });
 
 test.each([

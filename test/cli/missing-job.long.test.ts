@@ -3,9 +3,10 @@
 import { spawnSync } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
 import { cpSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
+import { joinedFileOf } from '../support/cli/joined-files.mjs';
 import { MANIFEST, OLD_KEY, STATED, withListedFiles } from '../support/files/listed-data.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { filesUnder } from '../support/playbooks/playbook-fixture.ts';
@@ -20,8 +21,9 @@ each:
     with: { key: "\${{ key }}" }
 `;
 
-const FILES = 'joined/adapters-files.js';
-const PKCS11_JOBS = 'joined/adapters-pkcs11.js';
+const fileOf = (module: string): string => `joined/${basename(joinedFileOf(`dist/${module}`).pathname)}`;
+const FILES = fileOf('adapters/files/adapter.js');
+const PKCS11_JOBS = fileOf('adapters/pkcs11/jobs/jobs.js');
 
 const packages = folderOfFile();
 beforeAll(() => {

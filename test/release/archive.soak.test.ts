@@ -116,7 +116,7 @@ function expectWholeMigration(installed: string, job: string, runtime: object): 
   });
   // The list has every file but itself. keyferry has changed none, and has added only its compiled code.
   const listed = Number(run(installed, 'sha256sum --check --quiet CONTENTS.sha256 && wc -l < CONTENTS.sha256'));
-  expect(Number(run(installed, "find . ! -type d ! -path './dist/*joined/*.cache' | wc -l"))).toBe(listed + 1);
+  expect(Number(run(installed, "find . ! -type d ! -path './dist/joined/cache/*' | wc -l"))).toBe(listed + 1);
 }
 
 test('the archive runs the demo and a whole migration between SoftHSM tokens, with nothing else on the PATH', () => {

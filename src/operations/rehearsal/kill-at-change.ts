@@ -8,7 +8,7 @@
  */
 import { writeSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
-import { importJoined } from '../../primitives/storage/joined/load-joined.ts';
+import { importJoined } from '../../primitives/storage/joined.ts';
 
 const COUNT_FD = 3;
 

@@ -2,10 +2,8 @@
  * Loaded with NODE_OPTIONS, so that the device hosts get it too. When a host has answered a certain call of a trial, it
  * kills the command and itself. Neither can clean up then.
  */
-import { runningModule } from './running-module.mjs';
-
-const { NativeCryptoki } = await runningModule('../../../dist/adapters/pkcs11/native/native-cryptoki.js');
-const { TRIAL_LABEL } = await runningModule('../../../dist/primitives/keys/trial.js');
+import { NativeCryptoki } from '../../../dist/joined/native-cryptoki.js';
+import { TRIAL_LABEL } from '../../../dist/primitives/keys/trial.js';
 
 const lastCall = new URL(import.meta.url).searchParams.get('after');
 const hasTrialLabel = (template) =>

@@ -1,13 +1,10 @@
 /**
- * Returns the copy of a module that this process runs, so that a test can change it. The command line and the device
- * hosts run the joined files, and other programs the single modules.
+ * Returns the copy of a module that this process runs, so that a test can change it. The command line runs the joined
+ * files, and programs that use the library run the single modules.
  */
-import { importJoined } from '../../../dist/primitives/storage/joined/load-joined.js';
+import { joinedFileOf } from './joined-files.mjs';
 
-const isJoined = /\/(?:dist\/main|joined\/host-main)\.js$/.test(process.argv[1] ?? '');
+const isJoined = process.argv[1]?.endsWith('/dist/main.js');
 
-/** `path` is relative to this folder. */
-export async function runningModule(path) {
-  const url = new URL(path, import.meta.url);
-  return await (isJoined ? importJoined(url) : import(url.href));
-}
+/** `path` begins with `dist/`. A joined file exports only the names that other joined files use. */
+export const runningModule = (path) => import(isJoined ? joinedFileOf(path) : `../../../${path}`);

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { runningModule } from './running-module.mjs';
 
-const { JournalWriter } = await runningModule('../../../dist/records/journal/sqlite/journal-writer.js');
+const { JournalWriter } = await runningModule('dist/records/journal/sqlite/journal-writer.js');
 
 const signals = JSON.parse(new URL(import.meta.url).searchParams.get('signals') ?? '[]');
 

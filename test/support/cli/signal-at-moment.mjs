@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { runningModule } from './running-module.mjs';
 
-const { DevicePool } = await runningModule('../../../dist/operations/devices/device-pool.js');
+const { DevicePool } = await runningModule('dist/operations/devices/device-pool.js');
 
 const { searchParams } = new URL(import.meta.url);
 const method = searchParams.get('method');

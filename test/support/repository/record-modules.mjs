@@ -4,26 +4,17 @@
  */
 import { appendFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
-import { Script } from 'node:vm';
+import { modulesIn } from '../cli/joined-files.mjs';
+
+const REPOSITORY = new URL('../../../', import.meta.url);
 
 const file = process.env.LOADED_MODULES;
 const session = new Session();
 session.connect();
 session.on('Debugger.scriptParsed', ({ params: { url } }) => {
-  if (url.startsWith('file:')) appendFileSync(file, `${process.pid} ${url}\n`);
+  if (!url.startsWith('file:')) return;
+  // A joined file stands for the modules in it.
+  const urls = url.includes('/dist/joined/') ? modulesIn(new URL(url)).map((path) => new URL(path, REPOSITORY)) : [url];
+  for (const each of urls) appendFileSync(file, `${process.pid} ${each}\n`);
 });
 session.post('Debugger.enable');
-
-// A joined file also holds modules that never run. Each module that does gets a line, with its name after a "#".
-const { runInThisContext } = Script.prototype;
-Script.prototype.runInThisContext = function runAndRecord(...args) {
-  const definitions = runInThisContext.apply(this, args);
-  for (const [name, definition] of Object.entries(definitions)) {
-    const [, run] = definition;
-    definition[1] = (...imported) => {
-      appendFileSync(file, `${process.pid} #${name}\n`);
-      return run(...imported);
-    };
-  }
-  return definitions;
-};

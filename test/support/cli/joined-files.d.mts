@@ -1,0 +1,2 @@
+export function modulesIn(url: URL): string[];
+export function joinedFileOf(module: string): URL;
