@@ -2,7 +2,7 @@
  * Measures and cuts text by its width on a terminal, in cells. The unit is the grapheme cluster (UAX #29). A cluster
  * takes 2 cells if its base is East Asian Wide or Fullwidth (UAX #11) or an emoji, 0 if it has only combining marks,
  * and 1 in all other cases. Characters of ambiguous width count as 1. Terminals that split unknown emoji sequences are
- * not supported. The package string-width does the same, but loading it adds about 40 ms to every command. Only its
+ * not supported. The package string-width does the same, but loading it adds about 30 ms to every command. Only its
  * table of wide characters is used.
  */
 import { eastAsianWidth } from 'get-east-asian-width';

@@ -2,6 +2,8 @@
  * Colours for the terminal: six styles as ANSI SGR sequences, or plain text if the output is not a terminal.
  * FORCE_COLOR takes precedence over NO_COLOR (https://no-color.org), as in Node.js.
  */
+import { styleText } from 'node:util';
+
 export interface Styles {
   bold(text: string): string;
   dim(text: string): string;
@@ -11,24 +13,18 @@ export interface Styles {
   cyan(text: string): string;
 }
 
-const paint =
-  (on: number, off: number) =>
-  (text: string): string =>
-    `\u001b[${on}m${text}\u001b[${off}m`;
-const plain = (text: string): string => text;
-
-const COLOURED: Styles = {
-  bold: paint(1, 22),
-  dim: paint(2, 22),
-  red: paint(31, 39),
-  green: paint(32, 39),
-  yellow: paint(33, 39),
-  cyan: paint(36, 39),
-};
-const PLAIN: Styles = { bold: plain, dim: plain, red: plain, green: plain, yellow: plain, cyan: plain };
-
 export function createStyles(isColoured: boolean): Styles {
-  return isColoured ? COLOURED : PLAIN;
+  // The caller has decided for its own stream, so Node.js must not ask the standard output.
+  const paint = (style: keyof Styles) => (text: string) =>
+    isColoured ? styleText(style, text, { validateStream: false }) : text;
+  return {
+    bold: paint('bold'),
+    dim: paint('dim'),
+    red: paint('red'),
+    green: paint('green'),
+    yellow: paint('yellow'),
+    cyan: paint('cyan'),
+  };
 }
 
 export function wantsColour(env: Readonly<Record<string, string | undefined>>, isTerminal: boolean): boolean {
