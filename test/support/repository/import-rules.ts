@@ -331,6 +331,8 @@ const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]
     homes: ['src/device/kit/proxy-tunnel.ts'],
     reason: 'it is loaded only for a device with a proxy',
   },
+  '@noble/curves': { homes: ['src/simulators/'], reason: 'real keys need code that runs in constant time' },
+  '@noble/hashes': { homes: ['src/simulators/'], reason: 'it only completes a curve that @noble/curves lacks' },
   'node-forge': { homes: ['src/adapters/keystore/'], reason: 'it only opens the containers of keystores' },
   'bcrypt-pbkdf': { homes: ['src/adapters/keystore/'], reason: 'it only opens the key files of OpenSSH' },
   yauzl: { homes: ['src/primitives/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
