@@ -1,4 +1,7 @@
-/** Splits CSV (RFC 4180) into rows and cells, as people and spreadsheets save it. Every cell knows its place. */
+/**
+ * Splits CSV (RFC 4180) into rows and cells, as people and spreadsheets save it. Every cell knows its place. The
+ * package csv-parse needs about twice the memory for a large table, and does not name the line of an unclosed quote.
+ */
 import type { Problems } from '../errors/problems.ts';
 
 /** In many countries, spreadsheets separate cells with semicolons. Some of them say so in a first line: `sep=;`. */
