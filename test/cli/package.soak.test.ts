@@ -71,7 +71,7 @@ const paused = await session.run('hsm-to-hsm', {
   },
 });
 const { summary } = await session.resume(paused.run);
-const inClear = await (await openSession({ devices: 'clusters.yaml' })).run('cluster-to-cluster-plaintext').catch((error: KeyferryError) => error.code);
+const inClear = await (await openSession({ devices: 'clusters.yaml' })).run('cluster-to-cluster-plaintext', { inputs: { prefix: 'payments-' } }).catch((error: KeyferryError) => error.code);
 const { canGo } = await session.check('source', ['target']);
 const inside = await import('keyferry/dist/workflows/engine.js' as string).catch((error: { code: string }) => error.code);
 console.log(paused.state, summary.migrated, canGo, host() === before, inside, inClear);
