@@ -2,8 +2,7 @@
  * The command line: the commands, the format of help, and how a command runs. Errors from commander become `usage`
  * errors and keep their suggestion of a similar name.
  */
-import { existsSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { type Argument, Command, CommanderError, Help, type Option } from 'commander';
 import { packagedPlaybooks, packageVersion } from '../operations/project/package-files.ts';
 import { quotedPath } from '../primitives/encoding/shell-word.ts';
@@ -90,68 +89,42 @@ function argumentTerm(argument: Argument): string {
 /** These commands begin a folder of their own, or need none. */
 const WITHOUT_PROJECT = ['init', 'demo', 'worker', 'device-host', 'completion', 'playbooks'];
 
-/** Points the default paths at the folder of the migration. If people type one of these paths, the others stay. */
+/** These commands only read the files that they are given. */
+const WITHOUT_STATE = ['validate', 'show', 'runbook', 'serve'];
+
+function usesState(command: Command): boolean {
+  const { withJournal } = command.opts<{ readonly withJournal?: boolean }>();
+  if (withJournal !== undefined) return withJournal;
+  if (command.name() === 'graph') return command.args.length === 0;
+  return !WITHOUT_STATE.includes(command.name());
+}
+
+/** Points the default paths at the folder of the migration: the named one, or else the nearest migration.yaml. */
 async function enterProject(shell: Shell, program: Command, command: Command): Promise<void> {
+  const { chooseDevices, chooseHome, folderOfMigration } = await import('../operations/project/choose-places.ts');
   const { findProject } = await import('../operations/project/find-project.ts');
-  const defaults = command.optsWithGlobals<CommonOptions & { readonly migration?: string }>();
-  const paths = ['devices', 'home', 'migration'] as const;
-  const folder = findProject(defaults, { isOnlyHere: paths.some((name) => isTyped(command, name)) });
-  if (folder === undefined) return;
-  program.setOptionValueWithSource('folder', folder, 'implied');
-  if (folder === '.') return;
-  for (const name of paths) {
-    const path = defaults[name];
-    if (path !== undefined)
-      (name === 'migration' ? command : program).setOptionValueWithSource(name, join(folder, path), 'implied');
-  }
-  await shell.mention(`Using the migration in ${resolve(folder)}.`);
-}
-
-/** Points the default paths at the folder of `--migration`. Suggested commands repeat them as if they were typed. */
-async function followMigration(shell: Shell, program: Command, command: Command): Promise<void> {
-  const { homeOfMigration, isInWorkingFolder } = await import('../operations/project/named-migration.ts');
-  const { migration, home, devices } = command.optsWithGlobals<CommonOptions & { readonly migration: string }>();
-  // The command itself reports a missing file.
-  if (!existsSync(migration) || isInWorkingFolder(migration)) return;
-  const hasDevices = isTyped(command, 'devices');
-  const found = isTyped(command, 'home') ? { home } : await homeOfMigration(migration, { home, devices, hasDevices });
-  if (found.notice !== undefined) await shell.notice(found.notice);
-  if (found.home !== home) {
-    program.setOptionValueWithSource('home', found.home, 'cli');
-    await shell.mention(`Using the state directory ${resolve(found.home)}.`);
-  }
-  const beside = join(dirname(migration), devices);
-  if (!hasDevices && !existsSync(devices) && existsSync(beside))
-    program.setOptionValueWithSource('devices', beside, 'cli');
-  if (found.home === home) return;
-  const { linkHome } = await import('../operations/project/linked-homes.ts');
-  linkHome({ home: found.home, devices: command.optsWithGlobals<CommonOptions>().devices });
-}
-
-/** These commands read or continue runs, like all that take the argument RUN. */
-const ABOUT_ALL_RUNS = ['overview', 'runs', 'prune'];
-
-/** Points the default state directory at the one that `--migration` has chosen in this working folder before. */
-async function followLinks(shell: Shell, program: Command, command: Command): Promise<void> {
-  const { LINKS_FILE } = await import('../operations/project/find-project.ts');
-  if (!existsSync(LINKS_FILE) || isTyped(command, 'home') || isTyped(command, 'migration')) return;
-  const { linkedHomes } = await import('../operations/project/linked-homes.ts');
-  const { home, devices, folder } = command.optsWithGlobals<CommonOptions>();
-  const takesRun = command.registeredArguments[0]?.name() === 'RUN';
-  const subject = takesRun ? command.args[0] : undefined;
-  const isAboutRuns = takesRun || ABOUT_ALL_RUNS.includes(command.name());
-  const isResuming = command.name() === 'resume' && subject === undefined;
-  const purpose = isResuming ? 'unfinished-run' : isAboutRuns ? 'runs' : 'devices';
-  const [found, ...others] = await linkedHomes({ home, devices, purpose, subject, hasProject: folder !== undefined });
-  if (found === undefined) return;
-  program.setOptionValueWithSource('home', found, 'cli');
-  shell.io.carried = carriedBy(command);
-  const using = `Using the state directory ${resolve(found)}.`;
-  if (others.length === 0) return await shell.mention(using);
-  const options = others.map((other) => `--home ${quotedPath(other)}`).join(' or ');
-  await shell.notice(
-    `${using} It does not know the other migrations that were run from this folder. For those, add ${options}.`,
+  const { saysMigration } = await import('../operations/project/read-migration.ts');
+  const [argument = ''] = command.args;
+  if (command.name() === 'plan' && saysMigration(argument))
+    program.setOptionValueWithSource('migration', argument, 'cli');
+  const given = command.optsWithGlobals<CommonOptions & { readonly migration?: string }>();
+  const { migration } = given;
+  const [devices, home] = (['devices', 'home'] as const).map((name) =>
+    isTyped(command, name) ? given[name] : undefined,
   );
+  const nearest = findProject(given, { isOnlyHere: (migration ?? devices ?? home) !== undefined });
+  const folder = migration === undefined ? nearest : folderOfMigration(migration);
+  program.setOptionValueWithSource('folder', folder, 'implied');
+  if (nearest !== undefined && nearest !== '.') await shell.mention(`Using the migration in ${resolve(nearest)}.`);
+
+  const question = { folder: nearest ?? '.', migration, devices, home };
+  const chosenDevices = chooseDevices(question);
+  if (devices === undefined) program.setOptionValueWithSource('devices', chosenDevices, 'implied');
+  if (home !== undefined || !usesState(command)) return;
+  const chosenHome = await chooseHome({ ...question, devices: chosenDevices });
+  program.setOptionValueWithSource('home', chosenHome, 'implied');
+  if (migration !== undefined && resolve(chosenHome) !== resolve(given.home))
+    await shell.mention(`Using the state directory ${resolve(chosenHome)}.`);
 }
 
 export function createProgram(shell: Shell): Command {
@@ -190,11 +163,9 @@ export function createProgram(shell: Shell): Command {
   addCommonOptions(program);
   program.hook('preAction', async (_program, command) => {
     shell.io.isJson = command.optsWithGlobals<CommonOptions>().json;
-    if (isTyped(command, 'migration')) await followMigration(shell, program, command);
+    if (!WITHOUT_PROJECT.includes(command.name()) || isTyped(command, 'migration'))
+      await enterProject(shell, program, command);
     shell.io.carried = carriedBy(command);
-    if (WITHOUT_PROJECT.includes(command.name())) return;
-    await enterProject(shell, program, command);
-    await followLinks(shell, program, command);
   });
   addStartCommands(program, shell);
   addMigrationCommands(program, shell);

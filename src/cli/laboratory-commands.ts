@@ -7,7 +7,7 @@ import type { FillRequest } from '../device/adapter.ts';
 import { EDITIONS, type EditionName } from '../simulators/consoles/editions.ts';
 import { CONSOLE_TOOLS } from '../simulators/consoles/tools.ts';
 import { SERVED_SIMULATORS } from '../simulators/served.ts';
-import { execute, loading, MIGRATION } from './main-commands.ts';
+import { execute, loading } from './main-commands.ts';
 import { example, optionsOf, SAMPLE_PREFIX, type Shell, share, wholeNumber } from './shell.ts';
 
 const FILL_TYPES = [
@@ -49,7 +49,6 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
       'a new folder for the rehearsal (default: rehearsal); with --trials, it can also be the folder of an earlier rehearsal',
     )
     .argument('[PLAYBOOK]', 'with --trials: the playbook to run')
-    .option(...MIGRATION)
     .option(
       '--no-fingerprint',
       'do not use any key to compute its fingerprint; the rehearsal then does not know which keys are already on the target',

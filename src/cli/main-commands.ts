@@ -6,7 +6,17 @@
  */
 import { type Command, Option } from 'commander';
 import type { GraphOptions } from './commands/graph.ts';
-import { assignment, example, isTyped, listed, optionsOf, type Shell, statement, wholeNumber } from './shell.ts';
+import {
+  assignment,
+  example,
+  isTyped,
+  listed,
+  migrationPath,
+  optionsOf,
+  type Shell,
+  statement,
+  wholeNumber,
+} from './shell.ts';
 
 /**
  * Wraps a command as a commander action and stores its exit code. Commander passes the arguments, then the command's
@@ -34,7 +44,8 @@ export const loading = <Given extends unknown[], Options>(shell: Shell, load: Lo
 const startingDevices = <Given extends unknown[], Options>(shell: Shell, load: Load<Given, Options>) =>
   execute(shell, async (command, ...given: Given) => {
     const { withStartAhead } = await import('../operations/devices/start-ahead.ts');
-    const options = optionsOf<Options & { migration: string }>(command);
+    const common = optionsOf<Options>(command);
+    const options = { ...common, migration: migrationPath(common) };
     return await withStartAhead(options, async () => (await load())(shell, ...given, options));
   });
 
@@ -53,7 +64,6 @@ const KEYS = [
   'work only on the keys in this list, which can also rename them (CSV, xlsx, or one name in each line)',
 ] as const;
 const SHEET = ['--sheet <NAME>', 'the sheet that has the list, if --keys names a workbook'] as const;
-export const MIGRATION = ['-m, --migration <FILE>', 'the file of the migration', 'migration.yaml'] as const;
 const SHOWN_OWNER = [
   '--owner <NAME>',
   'show only the objects that have this name in the column "owner" of the list of keys; "" shows those without one',
@@ -138,7 +148,6 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
         'Exit code 4 if people must do something first, and 3 if keys are blocked.',
     )
     .argument('[PLAN]', 'a file that --out has written; the command then does only what this plan has promised')
-    .option(...MIGRATION)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .option('--dry-run', 'only show the plan', false)
     .option('--items', 'list every key, object and file of the plan', false)
@@ -175,7 +184,6 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
         'Keys that cannot be switched off need without-switch-off in the migration. Step 2 then records that no application uses them.\n' +
         'Without --step, it shows where the keys stand and asks before the next step. Exit code 4 if it waits for something.',
     )
-    .option(...MIGRATION)
     .addOption(
       new Option(
         '--step <N>',
@@ -234,7 +242,6 @@ export function addLookCommands(program: Command, shell: Shell): void {
         'Also names weak keys and certificates that expire soon. Changes nothing on any device.',
     )
     .argument('[DEVICE]', 'the name of a device in the devices file; by default, the migration names the devices')
-    .option(...MIGRATION)
     .option('--to <DEVICE>', 'a possible new device for the keys (repeatable)', listed, [])
     .addOption(
       new Option(
@@ -518,7 +525,6 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     )
     .argument('[OLD]', 'the name of the old device in the devices file; by default, the migration names the devices')
     .argument('[NEW...]', 'the devices that have its keys now')
-    .option(...MIGRATION)
     .option(
       '--leave <FILE>',
       'a table of the objects that you leave on the old device; its columns are "label" or "id", "by" and "reason"',

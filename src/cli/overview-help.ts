@@ -11,6 +11,7 @@ export const HELP_WIDTH = 100;
 /** Non-breaking spaces prevent a line break between an option and its value. */
 const OPTIONS = [
   '-V, --version',
+  '-m, --migration <FILE>',
   '-d, --devices <FILE>',
   '--device <ROLE=NAME>',
   '-i, --input <NAME=VALUE>',

@@ -1,5 +1,5 @@
 /** The context that every command gets, and the options that all commands share. */
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { Caller, SessionOptions } from '../operations/caller.ts';
 import { quoted, quotedPath } from '../primitives/encoding/shell-word.ts';
@@ -38,7 +38,7 @@ export const createShell = (io: Io, interrupts: Interrupts): Shell => ({
 
 export interface CommonOptions extends SessionOptions {
   readonly json: boolean;
-  /** `--devices`, `--home` and `--journal` as typed, to be repeated in suggested commands. Empty if none was given. */
+  /** `--migration`, `--devices`, `--home` and `--journal` as typed. Suggested commands repeat them. */
   readonly carried: string;
 }
 
@@ -77,6 +77,12 @@ export function onlyDevice({ device }: Pick<CommonOptions, 'device'>): string | 
 export function addCommonOptions(program: Command): void {
   program
     .optionsGroup('Options of every command:')
+    .option(
+      '-m, --migration <FILE>',
+      'the file of the migration, beside which keyferry expects the state directory (default: migration.yaml)',
+      // A suggested command can name another migration, and the options that it repeats come after that name.
+      (file: string, earlier: string | undefined) => earlier ?? file,
+    )
     .option('-d, --devices <FILE>', 'the devices file', 'devices.yaml')
     .option(
       '--device <ROLE=NAME>',
@@ -103,27 +109,35 @@ export function optionsOf<Own = object>(
   command: Command,
   devices: 'roles' | 'device-name' = 'roles',
 ): CommonOptions & Own {
-  const options = command.optsWithGlobals<CommonOptions & Own>();
+  const { migration, ...options } = command.optsWithGlobals<CommonOptions & { readonly migration?: string }>();
   const deviceName = options.device[NO_ROLE];
   if (devices === 'roles' && deviceName !== undefined) {
     throw new KeyferryError('usage', `Option '--device ${deviceName}' names no role. Write it as ROLE=NAME.`);
   }
-  return {
+  const common: CommonOptions = {
     ...options,
     devices: resolve(options.devices),
     home: resolve(options.home),
     carried: carriedBy(command),
     hasDevices: isTyped(command, 'devices'),
+    hasHome: isTyped(command, 'home'),
+    migrationFile: migration,
+    namedMigration: migration,
   };
+  return common as CommonOptions & Own;
 }
+
+/** Returns the path of the migration that the command works on. The file need not exist unless it was named. */
+export const migrationPath = ({ namedMigration, folder = '.' }: SessionOptions): string =>
+  namedMigration ?? join(folder, 'migration.yaml');
 
 export const isTyped = (command: Command, name: string): boolean =>
   command.getOptionValueSourceWithGlobals(name) === 'cli';
 
 /** Returns the value of `CommonOptions.carried`. */
 export function carriedBy(command: Command): string {
-  const options = command.optsWithGlobals<CommonOptions>();
-  const typed = (['devices', 'home'] as const).filter((name) => isTyped(command, name));
+  const options = command.optsWithGlobals<CommonOptions & Paths>();
+  const typed = (['migration', 'devices', 'home'] as const).filter((name) => isTyped(command, name));
   const { journal = '' } = options;
   // An address with a password is refused later, and the refusal must not show it.
   const isPrintable = /^postgres(ql)?:\/\/([^:@/]*@)?[^@]*$/.test(journal) && !/password/i.test(journal);
@@ -131,8 +145,11 @@ export function carriedBy(command: Command): string {
   return isPrintable ? `${paths} --journal ${quoted(journal)}` : paths;
 }
 
+type Paths = Readonly<Partial<Record<'migration' | 'devices' | 'home', string>>>;
+
 /** Returns the value of `CommonOptions.carried` for these paths. */
-export const carriedOptions = ({ devices, home }: { readonly devices?: string; readonly home?: string }): string =>
+export const carriedOptions = ({ migration, devices, home }: Paths): string =>
+  (migration === undefined ? '' : ` -m ${quotedPath(migration)}`) +
   (devices === undefined ? '' : ` -d ${quotedPath(devices)}`) +
   (home === undefined ? '' : ` --home ${quotedPath(home)}`);
 

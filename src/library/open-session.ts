@@ -10,12 +10,11 @@ import { retire } from '../operations/migration/retire.ts';
 import { surveyJson } from '../operations/migration/survey/survey-json.ts';
 import { surveyWithRoutes } from '../operations/migration/survey/survey-remarks.ts';
 import type { MigrationOptions as CommonOptions } from '../operations/migration/work.ts';
+import { chooseHome } from '../operations/project/choose-places.ts';
 import { findRun } from '../operations/project/find-run.ts';
-import { linkedHomes } from '../operations/project/linked-homes.ts';
-import { otherHomeOf, secondHomeNotice } from '../operations/project/named-migration.ts';
 import { readPlaybook } from '../operations/project/named-playbook.ts';
 import { readDevices } from '../operations/project/read-devices.ts';
-import { isMigrationFile, readMigrations, USUAL_MIGRATION } from '../operations/project/read-migration.ts';
+import { readMigrations } from '../operations/project/read-migration.ts';
 import { readOwners } from '../operations/project/read-owners.ts';
 import { readRun, recordOf } from '../operations/project/read-run.ts';
 import { withDatabase } from '../operations/project/shared-database.ts';
@@ -54,18 +53,6 @@ import type {
   SessionSettings,
 } from './session.ts';
 
-/** A program shares the state directory that commands with the same devices file use in its working folder. */
-async function usualHome(devices: string): Promise<string> {
-  const home = '.keyferry';
-  const [linked] = await linkedHomes({
-    home,
-    devices,
-    purpose: 'devices',
-    hasProject: isMigrationFile(USUAL_MIGRATION),
-  });
-  return linked ?? home;
-}
-
 /** Checks the devices file, and opens no device. A session holds nothing between its calls, so it has no `close`. */
 export async function openSession(settings: SessionSettings): Promise<Session> {
   requireKnownOptions('openSession', settings ?? {});
@@ -74,26 +61,28 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       hint: "Call it as in: openSession({ devices: 'devices.yaml' })",
     });
   const { journal } = settings;
-  const home = resolve(settings.home ?? (await usualHome(settings.devices)));
+  const folder = resolve('.');
+  const namedHome = settings.home === undefined ? undefined : resolve(settings.home);
   const places = {
     devices: resolve(settings.devices),
     hasDevices: true,
-    home,
     ...(journal === undefined ? {} : { journal }),
   };
   await readDevices({ ...places, ...sessionOptions({}) });
   const call = <Result>(
     given: PlaybookOptions,
     work: (call: LibraryCall, options: SessionOptions) => Promise<Result>,
+    migration?: string,
   ): Promise<Result> =>
     withCaller(settings, given, async (each) => {
-      const options = { ...places, ...sessionOptions(given) };
+      const home = resolve(await chooseHome({ folder, migration, devices: places.devices, home: namedHome }));
+      const options = { ...places, home, ...sessionOptions(given) };
       return await withDatabase(each.caller, options, () => work(each, options));
     });
   const goOn = (mode: 'resume' | 'retry', name: string, given: ContinueOptions): Promise<RunOutcome> =>
     call(given, async ({ caller, follow }, options) => {
-      const run = await findRun(home, name);
-      if (mode === 'retry') keysToRetry(await recordOf(home, run));
+      const run = await findRun(options.home, name);
+      if (mode === 'retry') keysToRetry(await recordOf(options.home, run));
       const how = { run, mode, concurrency: given.concurrency ?? null, wait: given.wait === true };
       return outcomeOf(await continueRun(caller, options, how, follow));
     });
@@ -102,11 +91,8 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
     file: string,
     given: MigrationOptions,
     work: (caller: Caller, options: CommonOptions, callbacks: MigrationCallbacks) => Promise<MigrationResult>,
-  ): Promise<MigrationOutcome> =>
-    call(given, async (each, common) => {
-      // All methods of a session share its state directory, so it cannot follow the file.
-      const other = settings.home === undefined ? await otherHomeOf(file, places) : undefined;
-      if (other !== undefined) await each.caller.notice(secondHomeNotice(home, other, 'the setting "home"'));
+  ): Promise<MigrationOutcome> => {
+    const inHome = async (each: LibraryCall, common: SessionOptions): Promise<MigrationOutcome> => {
       const options = {
         ...common,
         migration: file,
@@ -118,7 +104,9 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       const callbacks = { confirm, follow: each.follow, pausesIfInterrupted: true };
       const { document, exitCode } = await work(each.caller, options, callbacks);
       return asJson({ ...document, error: document.error && withLibraryHint(document.error), exitCode });
-    });
+    };
+    return call(given, inHome, file);
+  };
 
   return withOptionsChecked({
     migrate: (file, given = {}) =>
@@ -189,14 +177,14 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
     retry: (run, given = {}) => goOn('retry', run, given),
     cancel: (name, given = {}) =>
       call(given, async ({ caller, follow }, options) => {
-        const result = await cancelRun(caller, options, { run: await findRun(home, name), follow });
+        const result = await cancelRun(caller, options, { run: await findRun(options.home, name), follow });
         return result === null ? null : outcomeOf(result);
       }),
     rollback: (run, given = {}) => call(given, (each, options) => rollBack(each, options, run, given)),
     verify: (name, given = {}) =>
       call(given, async ({ caller }, options) => {
-        const run = await findRun(home, name);
-        const { ledger, otherRuns } = await aroundRun(home, run);
+        const run = await findRun(options.home, name);
+        const { ledger, otherRuns } = await aroundRun(options.home, run);
         return await withComparison(caller, { run, options: { ...options, all: false }, ledger }, async (compared) => {
           const items: ComparedItem[] = [];
           let summary = NONE_VERIFIED;
@@ -235,16 +223,18 @@ export async function openSession(settings: SessionSettings): Promise<Session> {
       call({}, (_call, options) => statementsFor(subject, { ...options, days })),
     approve: (subject, approver, signature) =>
       call({}, (_call, options) => handIn(subject, approver, signature, options)),
-    evidence: (given) => call(given ?? {}, ({ caller }) => evidenceOf(caller, home, given)),
+    evidence: (given) => call(given ?? {}, ({ caller }, { home }) => evidenceOf(caller, home, given)),
     runs: ({ unfinished } = {}) =>
-      call({}, async () => (await listedRuns(home)).filter(({ isFinished }) => unfinished !== true || !isFinished)),
+      call({}, async (_call, { home }) =>
+        (await listedRuns(home)).filter(({ isFinished }) => unfinished !== true || !isFinished),
+      ),
     status: (name) =>
       call({}, async (_call, options) => {
-        const record = await recordOf(home, await findRun(home, name));
+        const record = await recordOf(options.home, await findRun(options.home, name));
         return asJson(statusJson(await withoutLeftApprovers(record, options)));
       }),
     report: (name, { owner, wave } = {}) =>
-      call({}, async () => {
+      call({}, async (_call, { home }) => {
         const run = await findRun(home, name);
         const { view } = isFiltering({ owner, wave }) ? await readOwners({ home, owner, wave }) : {};
         return await readRun(home, run, (stored, isOwned) => {

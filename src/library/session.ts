@@ -18,7 +18,10 @@ import type { ErrorRecord } from '../primitives/errors/keyferry-error.ts';
 export interface SessionSettings {
   /** The path of the devices file. */
   readonly devices: string;
-  /** The folder for the runs and journals. Default: `.keyferry`, or the one that commands use with these devices. */
+  /**
+   * The state directory of all methods. Default: `.keyferry` in the working directory, and for `migrate` and `retire`
+   * beside their file. So set it if that file is in another folder.
+   */
   readonly home?: string;
   /** The address of a PostgreSQL database for the journals. */
   readonly journal?: string;

@@ -46,7 +46,11 @@ export interface SessionOptions {
   readonly input: Readonly<Record<string, string>>;
   /** The absolute path of the state directory. */
   readonly home: string;
-  /** The folder that has migration.yaml and the edited playbooks, if the command is typed there or below it. */
+  /** False if `home` is only the default of the command line. */
+  readonly hasHome?: boolean | undefined;
+  /** The file after `--migration`, which suggested commands repeat. */
+  readonly namedMigration?: string | undefined;
+  /** The folder that has the named migration or the nearest migration.yaml, and the edited playbooks. */
   readonly folder?: string | undefined;
   /** Set if the command names the file of a migration. Those in the state directory count in any case. */
   readonly migrationFile?: string | undefined;

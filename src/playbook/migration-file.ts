@@ -139,12 +139,14 @@ export type Migration = ArgsOf<typeof MIGRATION> &
     readonly entryLines: Readonly<Record<'decisions' | 'trust', readonly number[]>>;
   };
 
+export const missingMigration = (file: string): KeyferryError =>
+  new KeyferryError('file-unreadable', `There is no ${file}.`, {
+    hint: 'Go to the folder of the migration, name the file with --migration FILE, or write one with: keyferry init',
+  });
+
 /** Throws `file-unreadable`, or `playbook-invalid` with all problems. */
 export function readMigration(file: string): Migration {
-  if (!existsSync(file))
-    throw new KeyferryError('file-unreadable', `There is no ${file}.`, {
-      hint: 'Go to the folder of the migration, name the file with --migration FILE, or write one with: keyferry init',
-    });
+  if (!existsSync(file)) throw missingMigration(file);
   const problems = new Problems();
   const text = decodeText(readSource(file), file, problems);
   const root = withoutEmptySections(text === undefined ? undefined : parseYaml(text, { file }, problems));

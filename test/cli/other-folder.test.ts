@@ -62,13 +62,15 @@ describe.each([true, false])('a saved plan (it names its project: %s)', (namesPr
     editFile(original, 'migration.yaml', MANIFEST, `../${MANIFEST}`);
     mkdirSync(join(original.dir, 'waves'));
     renameSync(join(original.dir, 'migration.yaml'), join(original.dir, file));
-    await savePlan(original, '-m', file);
+    await savePlan(original, '-m', file, '--home', '.keyferry');
     const screen = await screenOf(
       MigrationFixture.copyOf(original.dir),
       'migrate',
       PLAN,
       '-m',
       file,
+      '--home',
+      '.keyferry',
       '-y',
       ...CONSENTS,
     );
@@ -120,25 +122,27 @@ describe.each([true, false])('a saved plan (it names its project: %s)', (namesPr
 });
 
 describe('--migration from another folder', () => {
-  test('every command uses the state directory beside the file, and suggests it', async () => {
+  test('every command uses the state directory beside the file, and suggestions name that file', async () => {
     const [project, elsewhere] = [await withKey('aes-256'), folderOfTest()];
     const named = ['-m', join(project.dir, 'migration.yaml')];
     const { exitsWith } = commandsIn(elsewhere);
-    expect((await exitsWith(0, 'migrate', '-y', ...named)).stdout).toContain(`--home ${project.dir}/.keyferry`);
+    expect((await exitsWith(0, 'migrate', '-y', ...named)).stdout).toContain(`--step 1 ${named.join(' ')}\n`);
     for (const command of [['check'], ['survey'], ['rehearse'], ['retire', '--step', '1', '-y']])
       await exitsWith(0, ...command, ...named);
     expect(existsSync(join(elsewhere, '.keyferry'))).toBe(false);
     await project.json(0, 'check');
   });
 
-  test('a script keeps the state in its working folder, and learns of a second one', async () => {
+  test('records in the working folder need --home, and so do records in both folders', async () => {
     const [project, script] = [await withKey('aes-256'), folderOfTest()];
     const named = ['-m', join(project.dir, 'migration.yaml'), '-d', join(project.dir, 'devices.yaml')];
     const { exitsWith } = commandsIn(script);
     await exitsWith(0, 'migrate', '-y', ...named, '--home', '.keyferry');
-    expect((await exitsWith(0, 'check', ...named)).stderr).toBe('');
+    expect((await exitsWith(2, 'check', ...named)).stderr).toContain('Add --home .keyferry\n');
+    expect(existsSync(join(project.dir, '.keyferry/migrations'))).toBe(false);
     await project.json(5, 'check');
-    expect((await exitsWith(0, 'check', ...named)).stderr).toContain('Name the right one with --home');
+    expect((await exitsWith(2, 'check', ...named)).stderr).toMatch(/add --home .keyferry or --home \S+\/.keyferry/);
+    expect((await exitsWith(0, 'check', ...named, '--home', '.keyferry')).stderr).toBe('');
   });
 
   test('a project can keep the file in a subfolder', async () => {
@@ -146,9 +150,15 @@ describe('--migration from another folder', () => {
     const file = join(project.dir, 'waves/first.yaml');
     mkdirSync(join(project.dir, 'waves'));
     renameSync(join(project.dir, 'migration.yaml'), file);
-    await project.migrate(0, '-m', file);
-    await project.json(0, 'status');
-    await commandsIn(folderOfTest()).exitsWith(0, 'check', '-m', file, '-d', join(project.dir, 'devices.yaml'));
+    await project.migrate(0, '-m', file, '--home', '.keyferry');
+    const { next } = await project.json<{ next: string }>(0, 'overview');
+    expect(next).toContain('retire --step 1 -m waves/first.yaml --home .keyferry');
+    await project.json(0, ...next.split(' ').slice(1), '--dry-run');
+    const { exitsWith } = commandsIn(folderOfTest());
+    const named = ['check', '-m', file, '-d', join(project.dir, 'devices.yaml')];
+    await exitsWith(2, ...named);
+    await exitsWith(0, ...named, '--home', join(project.dir, '.keyferry'));
+    expect(existsSync(join(project.dir, 'waves/.keyferry'))).toBe(false);
   });
 
   test('a folder with other devices does not write into the state directory of the migration', async () => {
@@ -156,8 +166,12 @@ describe('--migration from another folder', () => {
     await project.migrate(0);
     for (const name of ['devices.yaml', 'anna.pem', 'bert.pem']) cpSync(join(project.dir, name), join(rehearsal, name));
     const before = snapshotOf(project.dir);
-    const { stderr } = await commandsIn(rehearsal).run('check', '-m', join(project.dir, 'migration.yaml'));
-    expect(stderr).toContain('Name the right one with --home');
+    const { exitsWith, run } = commandsIn(rehearsal);
+    const check = ['check', '-m', join(project.dir, 'migration.yaml')];
+    for (const home of [[], ['--home', join(project.dir, '.keyferry')]])
+      expect((await exitsWith(2, ...check, ...home)).stderr).toContain('add -d devices.yaml');
+    expect((await exitsWith(2, ...check, '-d', 'devices.yaml')).stderr).toContain('must, add --home .keyferry.');
+    expect((await run(...check, '-d', 'devices.yaml', '--home', '.keyferry')).code).not.toBe(2);
     expect(snapshotOf(project.dir)).toEqual(before);
   });
 });

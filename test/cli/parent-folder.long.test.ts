@@ -1,5 +1,5 @@
-/** A script names its migration from the parent folder. Its later commands find the runs without that option. */
-import { chmodSync, cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** A script names its migration from the parent folder. No command begins a second state directory. */
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { openSession } from '../../src/index.ts';
@@ -8,7 +8,7 @@ import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { signFile } from '../support/migration/sign-file.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
-const named = (job: string): string[] => ['-m', `${job}/migration.yaml`, '-d', `${job}/devices.yaml`];
+const named = (job: string): string[] => ['-m', `${job}/migration.yaml`];
 
 /** Each job has its own devices, and one key with its name. */
 async function parentOf(...jobs: readonly string[]) {
@@ -29,93 +29,126 @@ async function parentOf(...jobs: readonly string[]) {
 
 test('every command about runs finds them, and no second state directory arises', async () => {
   const { dir, migrate, exitsWith, runOf, run: type } = await parentOf('job');
-  const run = await migrate('job');
-  expect([await runOf(), await runOf('-d', 'job/devices.yaml'), await runOf(run.slice(0, 8))]).toEqual([run, run, run]);
-  await exitsWith(0, 'report', '-d', 'job/devices.yaml', '--out', 'keys.csv');
+  const [run, job] = [await migrate('job'), named('job')];
+  expect([await runOf(...job), await runOf(run.slice(0, 8), ...job)]).toEqual([run, run]);
+  await exitsWith(0, 'report', '--out', 'keys.csv', ...job);
   expect(readFileSync(join(dir, 'keys.csv'), 'utf8')).toContain('job-0001');
-  expect((await exitsWith(0, 'runs')).stdout).toContain(run);
-  expect((await exitsWith(0, 'overview', '--json')).stdout).toContain('source');
-  expect((await type('resume')).stderr).toMatch(/No run in\s+\S+job\/.keyferry/);
-  await exitsWith(0, 'verify');
-  await exitsWith(0, 'check', 'source', 'target', '-d', 'job/devices.yaml');
-  await exitsWith(0, 'evidence', '--all', '--key', 'job/anna.key', '--out', 'evidence');
+  expect((await exitsWith(0, 'runs', ...job)).stdout).toContain(run);
+  expect((await exitsWith(0, 'overview', '--json', ...job)).stdout).toContain('source');
+  expect((await type('resume', ...job)).stderr).toMatch(/No run in\s+\S+job\/.keyferry/);
+  await exitsWith(0, 'verify', ...job);
+  await exitsWith(0, 'plan', 'job/migration.yaml');
+  await exitsWith(0, 'plan', 'to-hsm', ...job);
+  await exitsWith(0, 'check', 'source', 'target', ...job);
+  await exitsWith(0, 'evidence', '--all', '--key', 'job/anna.key', '--out', 'evidence', ...job);
   await commandsIn(join(dir, 'job')).exitsWith(0, 'check');
-  await exitsWith(0, 'rollback', run, '--yes');
+  await exitsWith(0, 'rollback', run, '--yes', ...job);
   expect((await commandsIn(join(dir, 'job')).json(0, 'status', run)).state).toBe('rolled-back');
-  expect(existsSync(join(dir, '.keyferry'))).toBe(false);
+  expect(readdirSync(dir).sort()).toEqual(['evidence', 'job', 'keys.csv']);
 });
 
-test('of two jobs, the run or the devices file chooses, and otherwise the latest run', async () => {
-  const { migrate, exitsWith, runOf } = await parentOf('one', 'two');
-  const [first, second] = [await migrate('one'), await migrate('two')];
-  await exitsWith(0, 'check', ...named('one'));
-  expect([await runOf(first), await runOf('-d', 'one/devices.yaml'), await runOf()]).toEqual([first, first, second]);
-  expect((await exitsWith(0, 'overview')).stderr).toMatch(/add\s+--home\s+one\/.keyferry/);
+test('each suggested command names the migration once, and works as printed', async () => {
+  const { migrate, exitsWith, run } = await parentOf('job');
+  await migrate('job');
+  for (const command of ['migrate', 'check', 'survey', 'status', 'overview', 'retire']) {
+    const { stdout } = await exitsWith(0, command, ...named('job'));
+    const suggested = [...stdout.matchAll(/: keyferry (.*)$/gm)].map(([, words = '']) => words);
+    expect(suggested).not.toEqual([]);
+    for (const words of suggested) {
+      expect(words.match(/ -m .*/)?.[0]).toBe(' -m job/migration.yaml');
+      const { code, stderr } = await run(...words.split(' '));
+      expect(code === 0 || stderr.includes('[confirmation-required]'), `${words}\n${stderr}`).toBe(true);
+    }
+  }
+});
+
+test('a mistyped migration or its folder is refused, and nothing is written', async () => {
+  const { dir, migrate, exitsWith } = await parentOf('job');
+  await migrate('job');
+  expect((await exitsWith(2, 'status', '-m', 'job/migraton.yaml')).stderr).toContain('There is no job/migraton.yaml');
+  expect((await exitsWith(2, 'status', '-m', 'job')).stderr).toContain('--migration job/migration.yaml');
+  expect(readdirSync(dir)).toEqual(['job']);
 });
 
 test('approvers sign, and resume finds the unfinished run, although another job has a later one', async () => {
   const { dir, migrate, exitsWith, json, runOf } = await parentOf('one', 'two');
+  const one = named('one');
   await migrate('one');
   writeFileSync(join(dir, 'one/migration.yaml'), 'inputs: { elsewhere: "no data, says Anna Berg" }\n', { flag: 'a' });
-  for (const step of ['1', '2']) await exitsWith(0, 'retire', '-y', '--step', step, ...named('one'));
-  await exitsWith(4, 'retire', '-y', '--step', '3', '--skip-wait', ...named('one'));
-  const waiting = String((await json(4, 'resume')).run);
-  await migrate('two');
+  for (const step of ['1', '2']) await exitsWith(0, 'retire', '-y', '--step', step, ...one);
+  const { stdout } = await exitsWith(4, 'retire', '-y', '--step', '3', '--skip-wait', ...one);
+  expect(stdout).toMatch(/go on with: keyferry retire --step 3[^\n/]* -m one\/migration.yaml\n/);
+  const waiting = String((await json(4, 'resume', ...one)).run);
+  const later = await migrate('two');
   type Requests = { requests: { approver: string; file: string }[] };
-  for (const { approver, file } of (await json<Requests>(0, 'approval-request', waiting)).requests) {
+  for (const { approver, file } of (await json<Requests>(0, 'approval-request', waiting, ...one)).requests) {
     signFile(dir, { key: `one/${approver}.key`, file, signature: 'next.sig' });
-    await exitsWith(0, 'approve', waiting, '--as', approver, '--signature', 'next.sig', '-d', 'one/devices.yaml');
+    await exitsWith(0, 'approve', waiting, '--as', approver, '--signature', 'next.sig', ...one);
   }
-  expect(await json(0, 'resume')).toMatchObject({ run: waiting, state: 'done' });
-  expect(await runOf()).not.toBe(waiting);
+  expect(await json(0, 'resume', ...one)).toMatchObject({ run: waiting, state: 'done' });
+  expect([await runOf(...one), await runOf(...named('two'))]).toEqual([waiting, later]);
 });
 
 test('the signatures of a plan go to the job that has made it', async () => {
   const { dir, exitsWith, json } = await parentOf('one', 'two');
-  const devices = ['-d', 'one/devices.yaml'];
+  const one = named('one');
   writeFileSync(join(dir, 'one/migration.yaml'), 'approval: { quorum: 2 }\n', { flag: 'a' });
-  await exitsWith(0, 'migrate', '--out', 'one.plan', ...named('one'));
-  await exitsWith(0, 'migrate', '--out', 'two.plan', '-m', 'two/migration.yaml', ...devices);
+  await exitsWith(0, 'migrate', '--out', 'one.plan', ...one);
+  await exitsWith(0, 'migrate', '--out', 'two.plan', ...named('two'));
   type Requests = { requests: { approver: string; file: string }[] };
-  for (const { approver, file } of (await json<Requests>(0, 'approval-request', 'one.plan', ...devices)).requests) {
+  for (const { approver, file } of (await json<Requests>(0, 'approval-request', 'one.plan', ...one)).requests) {
     signFile(dir, { key: `one/${approver}.key`, file, signature: 'next.sig' });
-    await exitsWith(0, 'approve', 'one.plan', '--as', approver, '--signature', 'next.sig', ...devices);
+    await exitsWith(0, 'approve', 'one.plan', '--as', approver, '--signature', 'next.sig', ...one);
   }
-  await exitsWith(0, 'migrate', 'one.plan', '-y', ...named('one'));
+  await exitsWith(0, 'migrate', 'one.plan', '-y', ...one);
 });
 
-test('other devices keep the state directory of the working folder', async () => {
+test('other devices keep the state directory of the working folder, and no job starts afresh beside it', async () => {
   const { dir, migrate, exitsWith, runOf } = await parentOf('job', 'other');
   const run = await migrate('job');
   await exitsWith(0, 'run', 'to-hsm', '-y', '-d', 'other/devices.yaml');
   const [own] = readdirSync(join(dir, '.keyferry/runs'));
-  expect([await runOf(), await runOf(run), readdirSync(join(dir, 'job/.keyferry/runs'))]).toEqual([own, run, [run]]);
+  expect([await runOf(), await runOf(...named('job'))]).toEqual([own, run]);
+  expect(readdirSync(join(dir, 'job/.keyferry/runs'))).toEqual([run]);
+  expect((await exitsWith(2, 'migrate', '-y', ...named('other'))).stderr).toMatch(/records,\s+add --home .keyferry/);
+  expect(existsSync(join(dir, 'other/.keyferry/migrations'))).toBe(false);
 });
 
-test('the devices file of a job that was run in its own folder does not lead to the runs of another job', async () => {
-  const { dir, migrate, exitsWith } = await parentOf('job', 'other');
-  await commandsIn(join(dir, 'other')).exitsWith(0, 'migrate', '-y');
+test('the devices file of a job starts no second state directory in the working folder', async () => {
+  const { dir, migrate, exitsWith } = await parentOf('job');
   await migrate('job');
-  await exitsWith(2, 'status', '-d', 'other/devices.yaml');
+  const { stderr } = await exitsWith(2, 'run', 'to-hsm', '-y', '-d', 'job/devices.yaml');
+  expect(stderr).toContain('add --home job/.keyferry');
+  expect(readdirSync(dir)).toEqual(['job']);
 });
 
-test('a copy of the folder leads to its own job, and a file that others can write leads nowhere', async () => {
-  const { dir, exitsWith } = await parentOf('job');
-  await exitsWith(0, 'migrate', '-y', ...named(join(dir, 'job')));
-  const copy = folderOfTest();
-  cpSync(dir, copy, { recursive: true });
-  rmSync(join(copy, 'job/.keyferry'), { recursive: true });
-  await commandsIn(copy).exitsWith(2, 'status');
-  chmodSync(join(dir, '.keyferry-links'), 0o666);
-  await exitsWith(2, 'status');
-});
+const LINK = '{"home":"job/.keyferry","devices":"job/devices.yaml"}\n';
 
-test('a program in the same folder finds the runs', async () => {
-  const { dir, migrate } = await parentOf('job');
+test('beside a links file, a command that uses records must name its migration or its state directory', async () => {
+  const { dir, migrate, exitsWith, runOf } = await parentOf('job');
   const run = await migrate('job');
+  writeFileSync(join(dir, '.keyferry-links'), LINK);
+  for (const command of ['status', 'resume', 'overview', 'graph'])
+    expect((await exitsWith(2, command)).stderr).toContain('Add --migration FILE, or --home');
+  await exitsWith(0, 'validate', 'to-hsm');
+  await exitsWith(0, 'graph', 'to-hsm');
+  expect([await runOf(...named('job')), await runOf('--home', 'job/.keyferry')]).toEqual([run, run]);
+  expect(readdirSync(dir).sort()).toEqual(['.keyferry-links', 'job']);
+});
+
+test('a program in the same folder has the same rule and the same refusals', async () => {
+  const { dir } = await parentOf('job', 'other');
   const before = process.cwd();
   process.chdir(dir);
   onTestFinished(() => process.chdir(before));
-  expect(await (await openSession({ devices: 'job/devices.yaml' })).runs()).toMatchObject([{ run }]);
-  expect(await (await openSession({ devices: 'job/devices.yaml', home: '.keyferry' })).runs()).toEqual([]);
+  const refusal = (text: string) => ({ code: 'usage', hint: expect.stringContaining(text) });
+  const session = await openSession({ devices: 'job/devices.yaml' });
+  expect(await session.migrate('job/migration.yaml')).toMatchObject({ exitCode: 0 });
+  await expect(session.runs()).rejects.toMatchObject(refusal('add --home job/.keyferry'));
+  await expect(session.migrate('other/migration.yaml')).rejects.toMatchObject(refusal('the option home'));
+  writeFileSync('.keyferry-links', LINK);
+  await expect(session.runs()).rejects.toMatchObject(refusal('.keyferry-links'));
+  expect(await session.migrate('job/migration.yaml')).toMatchObject({ exitCode: 0 });
+  expect(await (await openSession({ devices: 'job/devices.yaml', home: 'job/.keyferry' })).runs()).toHaveLength(1);
+  expect(existsSync('.keyferry')).toBe(false);
 });

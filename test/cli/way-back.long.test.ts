@@ -28,7 +28,7 @@ test('a migration back to the first device leads through the rollbacks to its ow
   for (const run of runs) {
     for (const command of ['check -m back.yaml', 'migrate --yes -m back.yaml', 'overview']) {
       const text = await screen(...command.split(' '));
-      expect(text).toContain(`Next: keyferry rollback ${run}\n`);
+      expect(text).toContain(`Next: keyferry rollback ${run}${command === 'overview' ? '' : ' -m back.yaml'}\n`);
       expect(text).toContain('The keys on source are retired');
       expect(text).not.toMatch(/allow_lost|--step 3/);
     }

@@ -157,7 +157,7 @@ async function showApproved(
 async function continuation(run: string, plan: PlanHead, options: CommonOptions): Promise<string> {
   const isOfMigration = plan.migration !== undefined && plan.migrationPlan === undefined && !options.json;
   const standing = isOfMigration ? await findStanding(options, { name: migrationOf(plan) }) : undefined;
-  const command = standing && nextArguments(standing, options.folder);
+  const command = standing && nextArguments(standing);
   const stage = stageOf(plan);
   const first = isRetiring(stage) ? `retire --step ${stage.at(-1)}` : 'migrate';
   return command?.startsWith(first) ? command : `resume ${run}`;

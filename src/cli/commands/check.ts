@@ -1,10 +1,9 @@
 /** The command `check`: says whether the old device can go, and records the result. */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { checkWithFilter } from '../../operations/migration/check/filtered-check.ts';
 import { usualMigration } from '../../operations/project/find-project.ts';
-import { recordMigration, USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
+import { recordMigration } from '../../operations/project/read-migration.ts';
 import type { FilteredView } from '../../operations/status/filtered-view.ts';
 import { findMigration } from '../../operations/status/followed-migration.ts';
 import type { FilterOptions } from '../../operations/status/view-filter.ts';
@@ -42,7 +41,7 @@ export async function check(
     throw new KeyferryError('usage', `${writeLeave} exists already; nothing was checked.`, {
       hint: 'Name a new file, and copy its rows into your list.',
     });
-  const isNamed = old === undefined || options.migration !== join(options.folder ?? '.', USUAL_MIGRATION);
+  const isNamed = old === undefined || options.namedMigration !== undefined;
   const migration = isNamed ? readMigration(options.migration) : null;
   const names = old === undefined ? { old: migration?.from ?? '', others: [migration?.to ?? ''] } : { old, others };
   const screen = createScreen(shell.io);

@@ -45,7 +45,8 @@ export async function evidence(
   const options = { ...given, ...defaultsOf(given, requestedRun) };
   const { key: keyFile, out, signature, timeStamp } = options;
   if (out === undefined) throw missing('--out <FOLDER>');
-  if (keyFile === undefined) throw missing('--key <FILE>', `Name your key, or create one: ${NEW_KEY} ${USUAL_KEY}`);
+  const usualKey = quotedPath(join(options.folder ?? '.', USUAL_KEY));
+  if (keyFile === undefined) throw missing('--key <FILE>', `Name your key, or create one: ${NEW_KEY} ${usualKey}`);
   if (options.all && requestedRun !== undefined)
     throw new KeyferryError('usage', '--all covers every run, so it cannot be combined with the name of a run.');
   const key = await readKey(shell, keyFile, options.passphrase);

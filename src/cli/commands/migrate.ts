@@ -50,7 +50,7 @@ export async function attended(
   }
   if ('dryRun' in options && options.dryRun === true) {
     await showMigrationPlan(screen, document, options);
-    await showNext(screen, result.standing, options);
+    await showNext(screen, result.standing);
   } else {
     await showMigrationResult(screen, document, shownPlan, options);
     await showRoundAndNext(screen, result.standing, options);

@@ -34,7 +34,7 @@ export async function planMigration(shell: Shell, options: ShowOptions & Migrate
   if (out !== undefined) await screen.note(`Plan written to ${out}`);
   else if (options.html !== undefined)
     await screen.note('The plan itself was not saved. To run what people sign, add --out FILE.');
-  await (out === undefined ? showNext : showRoundAndNext)(screen, standing, options);
+  await (out === undefined ? showNext(screen, standing) : showRoundAndNext(screen, standing, options));
   return exitCode;
 }
 

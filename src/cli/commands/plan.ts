@@ -1,9 +1,8 @@
 /** The command `plan`: reads the devices and shows what a run would do with every key, and why. It changes nothing. */
 
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { readPlaybook } from '../../operations/project/named-playbook.ts';
-import { saysMigration, USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
+import { saysMigration } from '../../operations/project/read-migration.ts';
 import { adapterOf } from '../../operations/project/registry.ts';
 import { type BoundPlaybook, bindPlaybook } from '../../operations/runs/bound-playbook.ts';
 import { keyListOf, planFor } from '../../operations/runs/ready-run.ts';
@@ -15,7 +14,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Plan, PlanHead } from '../../records/plans/model.ts';
 import { showPage } from '../output-file.ts';
 import { warnAboutName } from '../output-name.ts';
-import type { CommonOptions, Shell } from '../shell.ts';
+import { type CommonOptions, migrationPath, type Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
 import { showOpenHandovers } from '../views/open-handovers.ts';
@@ -45,11 +44,7 @@ export async function plan(
 ): Promise<number> {
   await warnAboutNames(shell, options);
   if (name !== undefined && !saysMigration(name)) return await runPlan(shell, name, options);
-  return await (await import('./migration-plan.ts')).planFromFile(
-    shell,
-    name ?? join(options.folder ?? '.', USUAL_MIGRATION),
-    options,
-  );
+  return await (await import('./migration-plan.ts')).planFromFile(shell, migrationPath(options), options);
 }
 
 async function warnAboutNames(

@@ -4,25 +4,21 @@
  */
 
 import { existsSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename } from 'node:path';
 import { surveyCommands } from '../../operations/migration/survey/survey-commands.ts';
 import { surveyWithRemarks } from '../../operations/migration/survey/survey-remarks.ts';
 import { usualMigration } from '../../operations/project/find-project.ts';
-import { USUAL_MIGRATION } from '../../operations/project/read-migration.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
-import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { listFormat, warnAboutName } from '../output-name.ts';
-import type { CommonOptions, Shell } from '../shell.ts';
+import { type CommonOptions, migrationPath, type Shell } from '../shell.ts';
 import { writeSurvey } from '../survey-file.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { findStanding, showStanding } from '../views/next-view.ts';
 import { type SurveyFormat, showSurvey } from '../views/survey-view.ts';
 
 export interface SurveyOptions {
-  /** The file that names the devices if the command line does not. */
-  readonly migration: string;
   readonly to: readonly string[];
   readonly format?: Exclude<SurveyFormat, 'summary'>;
   /** The file to write instead of stdout. */
@@ -34,14 +30,15 @@ export async function survey(
   device: string | undefined,
   given: CommonOptions & SurveyOptions,
 ): Promise<number> {
-  if (device === undefined && !existsSync(given.migration))
+  const path = migrationPath(given);
+  if (device === undefined && !existsSync(path))
     throw new KeyferryError('usage', "Missing required argument 'DEVICE'", {
       hint: 'Name a device of the devices file, or go to the folder of a migration.',
     });
   const fileFormat = given.format ?? listFormat(given);
   await warnAboutName(shell, given.out, fileFormat);
-  const isNamed = device === undefined || given.migration !== join(given.folder ?? '.', USUAL_MIGRATION);
-  const migration = isNamed ? readMigration(given.migration) : usualMigration(given);
+  const isNamed = device === undefined || given.namedMigration !== undefined;
+  const migration = isNamed ? readMigration(path) : usualMigration(given);
   const name = device ?? migration?.from ?? '';
   const to = device === undefined && given.to.length === 0 && migration ? [migration.to] : given.to;
   const options = { ...given, to, migrationFile: migration?.file };
@@ -54,9 +51,7 @@ export async function survey(
       await screen.note(
         `To use it as your list of keys, fill in the empty columns that you need, such as "wave" and "owner", and name the file under "keys" in ${basename(migration.file)}.`,
       );
-      const file =
-        given.migration === join(given.folder ?? '.', USUAL_MIGRATION) ? '' : ` -m ${quotedPath(given.migration)}`;
-      await screen.next(`migrate --dry-run${file}`);
+      await screen.next('migrate --dry-run');
     }
     return 0;
   }
@@ -65,11 +60,11 @@ export async function survey(
   const keys = result.keys.flatMap(({ record }) =>
     record.isLogin || record.isCertificate || record.isMetaObject ? [] : namedKey(record),
   );
-  const standing = isOfMigration ? await findStanding(options, { keys }) : undefined;
+  const standing = isOfMigration ? await findStanding({ ...options, migration: path }, { keys }) : undefined;
   const commands =
     format === 'summary' && standing === undefined ? await surveyCommands(name, result.keys, options) : [];
   const lacksList = isOfMigration && migration?.keys === undefined;
   await showSurvey(screen, { ...result, commands, hasNext: standing !== undefined, lacksList }, format);
-  await showStanding(screen, standing, options);
+  await showStanding(screen, standing);
   return 0;
 }

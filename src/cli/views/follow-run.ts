@@ -68,14 +68,12 @@ async function showWaitingRun(screen: Screen, result: RunResult, options: Common
   await screen.next(`approve ${await shortName(options.home, result.run)}`);
 }
 
-export const following = (shell: Shell, options: CommonOptions): Follow =>
+export const following = (shell: Shell, options: CommonOptions & Verbosity): Follow =>
   followingUntil(shell, options, async (screen, result) => {
     if (!options.json && waitsForApprovers(result)) return await showWaitingRun(screen, result, options);
     const isOfMigration =
       !options.json && result.exitCode === 0 && result.state === 'done' && result.plan.migration !== undefined;
-    const standing = isOfMigration
-      ? await findStanding({ home: options.home, folder: options.folder }, { name: migrationOf(result.plan) })
-      : undefined;
+    const standing = isOfMigration ? await findStanding(options, { name: migrationOf(result.plan) }) : undefined;
     const name = await shortName(options.home, result.run);
     await showFinishedRun(screen, result, { json: options.json, name, isStage: standing !== undefined });
     await showStanding(screen, standing, options);

@@ -2,6 +2,7 @@
 
 import type { SessionOptions } from '../../operations/caller.ts';
 import { knownRuns } from '../../operations/project/read-ledger.ts';
+import { type NamedPlaces, namedPlaces } from '../../operations/project/read-migration.ts';
 import type { OpenWorkDocument } from '../../operations/report/documents.ts';
 import { openWorkJson } from '../../operations/report/open-work-json.ts';
 import { findMigration } from '../../operations/status/followed-migration.ts';
@@ -11,7 +12,7 @@ import { quantity } from '../../primitives/encoding/quantities.ts';
 import { escapeControls, wrapLines } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 
-type Options = Pick<SessionOptions, 'home' | 'folder'> & { readonly migration?: string | undefined };
+type Options = NamedPlaces & { readonly migration?: string | undefined };
 
 export interface Verbosity {
   readonly verbose?: boolean | undefined;
@@ -22,10 +23,11 @@ export const isShort = ({ width }: Screen, { verbose }: Verbosity): boolean => w
 
 /** Reads the state directory as the command has left it. `name` is the migration to which its run belongs. */
 export async function findStanding(
-  { home, folder, migration: file }: Options,
+  options: Options,
   { name, keys }: Pick<StandingOptions, 'keys'> & { readonly name?: string | undefined } = {},
 ): Promise<Standing | undefined> {
-  const known = await knownRuns(home, undefined, { migrationFile: file, folder });
+  const file = options.migration ?? options.namedMigration;
+  const known = await knownRuns(options.home, undefined, { ...namedPlaces(options), migrationFile: file });
   const migration = findMigration(known.ledger, { name, file });
   return migration && standingOf(known, migration, { ...(keys && { keys }) });
 }
@@ -34,11 +36,11 @@ export async function findStanding(
 export async function showStanding(
   screen: Screen,
   standing: Standing | undefined,
-  options: Pick<Options, 'folder'> & Verbosity,
+  options: Verbosity = {},
 ): Promise<void> {
   if (standing === undefined) return;
   await showWorkForPeople(screen, openWorkJson(standing.tasks, standing.migration), options);
-  await showNext(screen, standing, options);
+  await showNext(screen, standing);
 }
 
 /** Shows nothing if the next command alone does all that is due. */
@@ -100,11 +102,11 @@ function placeOf({ file, afterLine, replacedLines, isAtEnd, lines }: MigrationEd
 export async function showRoundAndNext(screen: Screen, standing: Standing, options: SessionOptions): Promise<void> {
   const { toSign } = standing.next;
   if (toSign !== undefined) await (await import('./round-view.ts')).beginRound(screen, toSign, options);
-  await showNext(screen, standing, options);
+  await showNext(screen, standing);
 }
 
-export async function showNext(screen: Screen, standing: Standing, { folder }: Pick<Options, 'folder'>): Promise<void> {
-  const command = nextArguments(standing, folder);
+export async function showNext(screen: Screen, standing: Standing): Promise<void> {
+  const command = nextArguments(standing);
   if (command === null) return;
   for (const line of standing.next.before) await screen.result(escapeControls(line));
   await screen.next(escapeControls(command), standing.next.purpose);

@@ -25,13 +25,12 @@ export interface OverviewOptions {
   readonly items: boolean;
   /** `CommonOptions.carried`. */
   readonly carried: string;
-  readonly folder?: string | undefined;
 }
 
 export function showOverview(screen: Screen, overview: Overview, options: OverviewOptions): Promise<void> {
   if (!options.json) return showText(screen, overview, options);
   const { standing } = overview;
-  const next = standing === undefined ? overview.next : nextArguments(standing, options.folder);
+  const next = standing === undefined ? overview.next : nextArguments(standing);
   const work = standing && withCarried(openWorkJson(standing.tasks, standing.migration), options.carried);
   return screen.json({ ...work, ...overviewJson({ ...overview, next }, options) });
 }
@@ -70,7 +69,7 @@ async function showText(screen: Screen, overview: Overview, options: OverviewOpt
   if (next === null) return;
   await screen.text('\n');
   if (standing === undefined) await screen.next(escapeControls(next));
-  else await showNext(screen, standing, options);
+  else await showNext(screen, standing);
 }
 
 function placeLines({ counts, places }: Overview, styles: Styles): readonly string[] {

@@ -91,7 +91,7 @@ export async function conclude(ending: Ending): Promise<MigrationResult> {
   const isOfOneWave = options.wave !== undefined && (standing.next.wave !== undefined || options.dryRun);
   const rest = progress.unfinished !== undefined || isOfOneWave ? [] : standing.tasks;
   const tasks = mergeTasks(ending.foreseen === undefined ? rest : remedied(work, ending.foreseen, migration), own);
-  const command = nextArguments(standing, options.folder);
+  const command = nextArguments(standing);
   const next = command === null ? null : `keyferry ${command}`;
   const left = { ...openWorkJson(tasks, migration), unlisted: unlistedIn(own, migration), next };
   return { document: { ...document, ...left }, exitCode, standing, plan };

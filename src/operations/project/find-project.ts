@@ -10,9 +10,6 @@ import { requireTrustworthy } from '../../primitives/storage/trusted-file.ts';
 import type { SessionOptions } from '../caller.ts';
 import { isMigrationFile, USUAL_MIGRATION } from './read-migration.ts';
 
-/** Leads from the working folder to the state directories that were used from there, see linked-homes.ts. */
-export const LINKS_FILE = '.keyferry-links';
-
 /**
  * Returns the relative path of the nearest folder with migration.yaml. A folder with devices or runs of its own ends
  * the search, so that a command in a rehearsal never reaches the real devices above it.
@@ -52,7 +49,8 @@ export function placeOfProject({ migrationFile, folder, devices, home }: Session
 }
 
 /** For commands that also work without a migration. Returns undefined if the folder has none that can be read. */
-export function usualMigration({ folder }: Pick<SessionOptions, 'folder'>): Migration | undefined {
-  const migration = folder === undefined ? undefined : orError(() => readMigration(join(folder, USUAL_MIGRATION)));
+export function usualMigration({ folder, namedMigration }: SessionOptions): Migration | undefined {
+  if (folder === undefined) return undefined;
+  const migration = orError(() => readMigration(namedMigration ?? join(folder, USUAL_MIGRATION)));
   return migration instanceof KeyferryError ? undefined : migration;
 }

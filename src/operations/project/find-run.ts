@@ -43,7 +43,7 @@ function firstStep(home: string, start: string): string {
   const above = dirname(folder);
   return above !== folder && existsSync(stateFolder(join(above, basename(home)), 'journal'))
     ? `Change to ${above}, which has runs.`
-    : 'Start one with: keyferry run PLAYBOOK';
+    : 'For a migration in another folder, add --migration FILE. Or start a run with: keyferry run PLAYBOOK';
 }
 
 /** Returns the name that suggested commands use for the run: `latest`, or the whole id if a newer run exists. */

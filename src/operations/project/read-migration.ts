@@ -10,6 +10,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { type RowFinder, readDecisions, rowFinder } from '../../plan/selection/listed-keys.ts';
 import { inputsOf, type Migration, readMigration } from '../../playbook/migration-file.ts';
 import { STAGES } from '../../playbook/stages.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError, orError } from '../../primitives/errors/or-error.ts';
 import { Problems, reasonIn } from '../../primitives/errors/problems.ts';
@@ -33,7 +34,14 @@ export const USUAL_MIGRATION = 'migration.yaml';
 
 /** The migration that a command names, and the inputs that it lays over those of the file. */
 export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationInputs' | 'folder' | 'history'> &
-  Partial<Pick<SessionOptions, 'devices'>>;
+  Partial<Pick<SessionOptions, 'devices' | 'home' | 'hasHome' | 'namedMigration'>>;
+
+export type NamedPlaces = Pick<SessionOptions, 'home' | 'hasHome' | 'folder' | 'namedMigration'>;
+
+/** For screens that only read the records: the options that decide which migration they follow, and how they name it. */
+export function namedPlaces({ home, hasHome, folder, namedMigration }: NamedPlaces): NamedPlaces & GivenMigration {
+  return { home, hasHome, folder, namedMigration, migrationFile: namedMigration };
+}
 
 interface MigrationRecord {
   readonly format: typeof FORMAT;
@@ -198,6 +206,7 @@ export async function currentOf(
     name: migration.migration,
     file: shown(migration.file),
     from: migration.from,
+    fileOption: fileOption(migration.file, given),
     digest() {
       digest ??= digestOf(migration);
       return digest;
@@ -206,6 +215,13 @@ export async function currentOf(
     deks: deks === undefined ? undefined : await rowsOf(watch(deks)),
     choices: await choicesOf(migration, given, names, watch),
   };
+}
+
+/** A suggested command repeats the options of this one, so it needs only those that are missing. */
+function fileOption(file: string, { namedMigration, folder = '.', home = '', hasHome }: GivenMigration): string {
+  if (realPath(file) === realPath(namedMigration ?? join(folder, USUAL_MIGRATION))) return '';
+  const needsHome = hasHome === false && realPath(dirname(home)) !== realPath(dirname(file));
+  return ` -m ${quotedPath(shown(file))}${needsHome ? ` --home ${quotedPath(shown(home))}` : ''}`;
 }
 
 /** No reader of a list accepts a longer file. */

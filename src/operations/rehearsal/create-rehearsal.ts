@@ -27,8 +27,6 @@ export interface RehearseOptions {
   readonly fingerprint: boolean;
   readonly faults: boolean;
   readonly seed: number;
-  /** The path of the migration's file, which need not exist unless the operator has named it. */
-  readonly migration: string;
 }
 
 /** Rejects with `usage` if the folder exists and is not empty. Nothing of it is left if this fails. */
@@ -97,17 +95,17 @@ const README = 'README.md';
 /** Playbooks can be rehearsed without a migration, so a mistake in one that nobody has named is no error. */
 async function migrationOf(
   caller: Caller,
-  { migration: path, folder }: SessionOptions & RehearseOptions,
+  { namedMigration, folder }: SessionOptions,
   { file, taken }: { readonly file: DevicesFile; readonly taken: readonly string[] },
 ): Promise<MigrationCopy | undefined> {
-  const isNamed = path !== join(folder ?? '.', USUAL_MIGRATION);
-  if (!isNamed && folder === undefined) return undefined;
+  if (folder === undefined) return undefined;
+  const path = namedMigration ?? join(folder, USUAL_MIGRATION);
   try {
     const migration = readMigration(path);
     for (const name of [migration.from, migration.to]) namedDevice(file, name);
     return await readMigrationCopy(migration, taken);
   } catch (error) {
-    if (isNamed || !(error instanceof KeyferryError)) throw error;
+    if (namedMigration !== undefined || !(error instanceof KeyferryError)) throw error;
     await caller.notice(`The rehearsal does not get ${path}. ${error.message}`);
     return undefined;
   }

@@ -16,6 +16,8 @@ export interface FollowedMigration {
   readonly name: string | null;
   /** The path of its file, as messages show it. */
   readonly file: string;
+  /** See `CurrentMigration.fileOption`. */
+  readonly fileOption: string;
   readonly from: Device;
   readonly to: Device;
   readonly choices: Choices;
@@ -99,7 +101,7 @@ export function follow(
   current: CurrentMigration & { readonly choices: Choices },
   serial?: string,
 ): FollowedMigration {
-  const { name, file, choices, manifest, deks } = current;
+  const { name, file, fileOption = '', choices, manifest, deks } = current;
   const from = current.from ?? '';
   const old = oldDeviceOf(ledger, current, serial);
   const seen = [...(ledger.checks.get(old?.device.serial ?? '')?.others ?? []), ...(old?.by.devices ?? [])];
@@ -108,6 +110,7 @@ export function follow(
   return {
     name,
     file,
+    fileOption,
     from: { name: from, adapter: old?.device.adapter ?? '' },
     to: { name: choices.to, adapter: seen.find((device) => device.name === choices.to)?.adapter ?? '' },
     choices,

@@ -139,9 +139,13 @@ function writtenPlan({ writtenPlan: plan }: Progress): NextCommand | undefined {
 const signing = (toSign: ToSign): NextCommand => ({ command: approveCommand(toSign), before: [], toSign });
 
 /** `next` goes on when the run has its signatures. */
-function afterSignatures(next: NextCommand, record: RunRecord | undefined, { file }: FollowedMigration): NextCommand {
+function afterSignatures(
+  next: NextCommand,
+  record: RunRecord | undefined,
+  { fileOption }: FollowedMigration,
+): NextCommand {
   if (record === undefined || !currentApprovals(record.approvals).some(isUnsigned)) return next;
-  const before = [`When the approvers have signed, go on with: keyferry ${next.command}${fileOption(file)}`];
+  const before = [`When the approvers have signed, go on with: keyferry ${next.command}${fileOption}`];
   return { ...signing({ run: record.run }), before, wave: next.wave };
 }
 
@@ -171,9 +175,6 @@ function unfinishedStep(situation: Situation, { unfinished }: Progress): NextCom
   const command = withWave(`retire --step ${run.stage.at(-1)}`, run.wave);
   return afterSignatures({ command, before: [] }, run.record, situation.migration);
 }
-
-const fileOption = (file: string): string =>
-  resolve(file) === resolve('migration.yaml') ? '' : ` -m ${quotedPath(file)}`;
 
 /** The wave that `migrate` takes next, and the kinds of its tasks that are due. */
 interface DueWave {
@@ -303,7 +304,7 @@ function lastCheck({ known: { ledger, records }, migration: { old }, settled }: 
   return hasExpired ? { command: 'check', before: ['Copies have expired since the last check.'] } : undefined;
 }
 
-function evidence({ known, migration: { file, from, choices }, settled }: Situation): NextCommand {
+function evidence({ known, migration: { file, fileOption, from, choices }, settled }: Situation): NextCommand {
   const inFolder = (name: string): string => relative('.', resolve(dirname(file), name));
   const [key, usual] = [inFolder(USUAL_KEY), inFolder(USUAL_EVIDENCE)];
   // Only its date tells how new a file is, and no file can catch up with a date in the future.
@@ -321,7 +322,7 @@ function evidence({ known, migration: { file, from, choices }, settled }: Situat
     before.push(
       `The old keys are not retired. To let keyferry destroy them first, add this line to ${file}:`,
       `${WITHOUT_SWITCH_OFF}: true`,
-      `Then go on with: keyferry retire --step 2${fileOption(file)}`,
+      `Then go on with: keyferry retire --step 2${fileOption}`,
       `Without that line, they stay on ${from.name}, and only the evidence is left.`,
     );
   if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quotedPath(key)}`);
@@ -345,7 +346,7 @@ export function nextOfPlaybooks(known: KnownRuns, places: Places, concerns: read
 /** The records have only the former name of the device, so no command that they suggest would find it. */
 function checkOfRenamedDevice({ ledger }: KnownRuns): string | undefined {
   const migration = usedMigration(ledger);
-  return migration?.choices === undefined ? undefined : `check${fileOption(migration.file)}`;
+  return migration?.choices === undefined ? undefined : `check${migration.fileOption ?? ''}`;
 }
 
 /** Returns the command for copies that nobody has compared since their run, with `verify` or `check`. */

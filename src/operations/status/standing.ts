@@ -3,13 +3,11 @@
  * files of the migration, and reads no device, so all commands and pages agree.
  */
 
-import { resolve } from 'node:path';
 import { canRetireKeys } from '../../device/migration-abilities.ts';
 import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
 import { type Places, placesIn } from '../../gate/assessment/places.ts';
 import { nextStepOf } from '../../gate/assessment/retirement.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
-import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
@@ -121,8 +119,6 @@ function withCutOver(next: NextCommand, tasks: readonly Task[], { to }: Followed
 }
 
 /** Returns the arguments of `keyferry`, with the file of the migration if the command would not find it. */
-export function nextArguments({ migration: { file }, next: { command } }: Standing, folder = '.'): string | null {
-  const isFound = resolve(file) === resolve(folder, 'migration.yaml');
-  const takesFile = /^(migrate|retire|check)\b/.test(command ?? '');
-  return takesFile && !isFound ? `${command} -m ${quotedPath(file)}` : command;
+export function nextArguments({ migration: { fileOption }, next: { command } }: Standing): string | null {
+  return /^(migrate|retire|check)\b/.test(command ?? '') ? `${command}${fileOption}` : command;
 }

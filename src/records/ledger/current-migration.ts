@@ -35,6 +35,8 @@ export interface CurrentMigration {
   readonly isOfFolder?: boolean;
   /** True if the file lies beside another devices file than that of the command. */
   readonly hasOtherDevices?: boolean;
+  /** The options with which a suggested command names the file. Empty if the command finds it without them. */
+  readonly fileOption?: string;
   /** Set if the file is missing or cannot be read. It is the end of a sentence about a key, with the way on. */
   readonly problem?: string;
   /** Returns a digest of the content of the file and its lists. Absent if the file cannot be read. */

@@ -3,6 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { findRun } from '../../project/find-run.ts';
 import { knownRuns } from '../../project/read-ledger.ts';
+import { type NamedPlaces, namedPlaces } from '../../project/read-migration.ts';
 import { type OwnedRuns, readOwners } from '../../project/read-owners.ts';
 import { AllRuns } from '../../report/all-runs.ts';
 import type { KnownRuns } from '../../status/known-runs.ts';
@@ -10,12 +11,13 @@ import { type Overview, overviewOf } from '../../status/overview.ts';
 import { deviceVerdicts } from '../../status/verdicts.ts';
 import { type FilterOptions, isFiltering } from '../../status/view-filter.ts';
 
-type Options = FilterOptions & { readonly home: string };
+type Options = FilterOptions & NamedPlaces;
 
 /** Rejects with `run-unknown` if there is neither a run nor a check. */
-export async function overviewIn(home: string, { owner, wave }: FilterOptions = {}): Promise<Overview> {
-  if (!isFiltering({ owner, wave })) return await overviewOfKnown(home, await knownRuns(home));
-  const { known, view } = await readOwners({ home, owner, wave });
+export async function overviewIn(home: string, options: Omit<Options, 'home'> = {}): Promise<Overview> {
+  const places = namedPlaces({ ...options, home });
+  if (!isFiltering(options)) return await overviewOfKnown(home, await knownRuns(home, undefined, places));
+  const { known, view } = await readOwners({ ...places, owner: options.owner, wave: options.wave });
   await requireRecords(home, known);
   return view?.overview() ?? overviewOf(known);
 }
@@ -23,9 +25,10 @@ export async function overviewIn(home: string, { owner, wave }: FilterOptions = 
 export type CollectedRuns = OwnedRuns & { readonly all: AllRuns };
 
 /** Runs that cannot be read are named in `all.unreadable`. `AllRuns` explains `isMapping`. */
-export async function readAllRuns({ home, owner, wave }: Options, isMapping = false): Promise<CollectedRuns> {
+export async function readAllRuns(options: Options, isMapping = false): Promise<CollectedRuns> {
+  const { home, owner, wave } = options;
   const all = new AllRuns(isMapping);
-  const owned = await readOwners({ home, owner, wave }, (record) => all.add(record));
+  const owned = await readOwners({ ...namedPlaces(options), owner, wave }, (record) => all.add(record));
   all.unreadable.push(...owned.known.unreadable);
   if (isMapping) await all.addPresentNames(home);
   all.assign(owned.known.ledger, owned.ownership, owned.view);
