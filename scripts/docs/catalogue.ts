@@ -4,6 +4,7 @@ import { readPlaybook } from '../../src/operations/project/named-playbook.ts';
 import { packagedPlaybook } from '../../src/operations/project/package-files.ts';
 import { playbooksByJob } from '../../src/operations/project/playbook-jobs.ts';
 import type { InputSpec, Playbook } from '../../src/playbook/model.ts';
+import { EXAMPLES } from '../../src/playbook/shipped.ts';
 import { groupBy } from '../../src/primitives/lists-by-key.ts';
 import type { GeneratedFile } from './error-docs.ts';
 import { cell, sentence } from './shape-table.ts';
@@ -15,6 +16,9 @@ const INTRODUCTION = `# The playbook catalogue
 This page lists the playbooks that come with keyferry. A [playbook](../7-automate/playbooks.md) is a file with the steps for one job, such as moving keys to an
 HSM. \`keyferry migrate\` chooses its playbooks by itself, so you need this page mainly to look up their *inputs*. An input is a value that changes what a
 playbook does.
+
+Most people need only [to-hsm](#to-hsm) or [to-kms](#to-kms). These playbooks are examples for one pair of products:
+${EXAMPLES.map((name) => `\`${name}\``).join(', ')}.
 
 For \`migrate\`, set an input under \`inputs\` in [\`migration.yaml\`](migration-file.md). To run one playbook alone, type \`keyferry run NAME\`, and set each input
 with \`-i NAME=VALUE\`. \`keyferry help NAME\` shows the steps of a playbook.

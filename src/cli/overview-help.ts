@@ -22,30 +22,28 @@ const OPTIONS = [
   '--trace <FILE>',
 ].map((flags) => flags.replaceAll(' ', '\u00a0'));
 
-/** Only the commands of the whole job and the everyday ones are described, so that the help fits on one screen. */
+/** Only the everyday commands are described, so that the help fits on one screen. */
 const TEXT = `Usage: keyferry <command> [options]
 Moves cryptographic keys between HSMs: planned, journalled, resumable, verified.
 
+A whole migration:
+  demo      show a complete migration on simulated devices
   init      write the files for a new migration
   migrate   bring the keys to the new device, and say what is still missing
+  overview  show the whole migration on one screen
   check     say whether you still need the old device
   retire    switch off and finally destroy the old keys, step by step
   evidence  write a signed folder about a run or the whole migration for an auditor
 
-  demo      show a complete migration on simulated devices
+A single playbook:
   plan      show what a run would do with every key, and why
   run       make a plan, ask for confirmation, and run the plan
   status    show the state of a run and of its keys
-
-plan and run work with one playbook. migrate plans and runs all playbooks that a device needs.
-How far is this run?                      keyferry status
-Where does the whole migration stand?     keyferry overview
-Are the copies of this run still right?   keyferry verify
-Can the old device go?                    keyferry check
-What happened to each key?                keyferry report
+  verify    compare every key on the target with its source again
+  report    write the result of every key as a page, CSV or JSON
 
 More commands: devices, keys, survey, playbooks, validate, graph, worker, resume, retry, cancel, rollback, \
-approval-request, approve, overview, runs, verify, report, rehearse, runbook, console, simulator, completion, help
+approval-request, approve, runs, rehearse, runbook, console, simulator, completion, help
 Options of every command: ${OPTIONS.join('  ')}
 Exit codes: 0 done, 1 keys failed or missing, 2 usage or playbook, 3 plan blocked, 4 waiting for people, \
 5 verification failed, 6 run in use, 7 device, 8 local state or output, 130 interrupted.

@@ -18,7 +18,7 @@ interface ShippedRoute {
 
 type Job = 'move' | 'replace' | 'check or retire' | 'back up' | 'hand over' | 'administer';
 
-/** A survey tries the routes in this order. `keyferry playbooks` keeps the order too, after `LISTED_FIRST`. */
+/** A survey tries the routes in this order. `keyferry playbooks` keeps the order too. */
 export const SHIPPED = {
   'to-hsm': { job: 'move', route: { from: 'key-source', to: 'key-target', isGeneral: true } },
   'to-kms': { job: 'move', route: { from: 'key-source', to: 'kms', isGeneral: true } },
@@ -73,12 +73,17 @@ export const SHIPPED = {
 
 export type ShippedName = keyof typeof SHIPPED;
 
-/** Most people come for one of these two moves. */
-export const LISTED_FIRST = ['classic-to-cloudhsm', 'yubihsm-to-kms'] as const satisfies readonly ShippedName[];
+/** These playbooks show one pair of products. `to-hsm` and `to-kms` move the same keys. */
+export const EXAMPLES: readonly string[] = [
+  'classic-to-cloudhsm',
+  'classic-to-kms',
+  'cloudhsm-to-kms',
+  'hsm-to-hsm',
+  'yubihsm-to-kms',
+] satisfies readonly ShippedName[];
 
 /** A terminal lists only these playbooks, and the series. */
 export const USUAL: readonly string[] = [
-  ...LISTED_FIRST,
   'to-hsm',
   'to-kms',
   'to-vault',

@@ -10,7 +10,7 @@ import { keyferry } from '../support/cli/cli-in-process.ts';
 const widest = (text: string): number =>
   Math.max(...text.split('\n').map((line) => (/^(File|Manual): /.test(line) ? 0 : line.length)));
 
-test('every shipped playbook has a job and a title, and the two usual moves come first', async () => {
+test('every shipped playbook has a job and a title, the two usual moves come first, and the examples last', async () => {
   const listed = (await keyferry(['playbooks', '--json'])).json.playbooks as ListedPlaybook[];
   expect(listed.map(({ name }) => name).sort()).toEqual([...packagedPlaybooks()].sort());
   expect(listed.filter(({ job, title }) => job === 'other' || title === '')).toEqual([]);
@@ -23,12 +23,20 @@ test('every shipped playbook has a job and a title, and the two usual moves come
     'administer',
   ]);
   expect(listed.slice(0, 2).map(({ name }) => name)).toEqual(['to-hsm', 'to-kms']);
-  expect((await keyferry(['playbooks'])).stdout).toMatch(/^Move\n {2}classic-to-cloudhsm .*\n {2}yubihsm-to-kms /);
+  const [usual = '', examples = ''] = (await keyferry(['playbooks'])).stdout.split(/^Examples .*/m);
+  expect(usual).toMatch(/^Most people need only to-hsm or to-kms\..*\n\nMove\n {2}to-hsm .*\n {2}to-kms /);
   const { stdout } = await keyferry(['playbooks'], 80);
-  expect(stdout).toMatch(/^Move\n {2}classic-to-cloudhsm +Move/);
+  expect(stdout).toMatch(/^Move\n {2}to-hsm +Move/m);
   expect(widest(stdout)).toBeLessThanOrEqual(80);
   const names = (text: string): string[] => text.match(/(?<=^ {2})[a-z][a-z\d…-]+(?= {2})/gm) ?? [];
-  expect(names(stdout)).toHaveLength(15);
+  expect(names(examples)).toEqual([
+    'classic-to-cloudhsm',
+    'classic-to-kms',
+    'cloudhsm-to-kms',
+    'hsm-to-hsm',
+    'yubihsm-to-kms',
+  ]);
+  expect(names(stdout)).toHaveLength(13);
   expect(names(stdout)).toEqual(expect.arrayContaining(['hsm-backup', 'handover-…', 'retire-keys-…']));
   for (const whole of [await keyferry(['playbooks', '--all'], 80), await keyferry(['playbooks'])])
     expect(names(whole.stdout).sort()).toEqual(listed.map(({ name }) => name).sort());
@@ -74,9 +82,12 @@ test('playbooks NAME gives a pipe only the YAML, and --json has it too', async (
   expect((await keyferry(['playbooks', 'to-hsm'])).stdout).toBe(yaml);
 });
 
-test.each(['status', 'overview', 'verify', 'check', 'report'])('the help has the question of %s', async (command) => {
-  const [, question] = RegExp(`^(.+\\?) +keyferry ${command}$`, 'm').exec((await keyferry(['--help'])).stdout) ?? [];
-  expect((await keyferry(['help', command])).stdout).toContain(question);
+test('the help has one group of commands for a whole migration, and one for a single playbook', async () => {
+  const groups = (await keyferry(['--help'])).stdout.split('\n\n').slice(1, -1);
+  expect(groups.map((group) => group.match(/^A .*:$|(?<=^ {2})\w+/gm)?.join(' '))).toEqual([
+    'A whole migration: demo init migrate overview check retire evidence',
+    'A single playbook: plan run status verify report',
+  ]);
 });
 
 test.each(Object.keys(FINDINGS))('help explains the finding %s, which no error code hides', async (name) => {

@@ -5,6 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { packagedPlaybook } from '../../operations/project/package-files.ts';
 import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../operations/project/playbook-jobs.ts';
+import { EXAMPLES } from '../../playbook/shipped.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
@@ -19,8 +20,7 @@ export async function playbooks(
   options: CommonOptions & { readonly all: boolean },
 ): Promise<number> {
   const screen = createScreen(io, requested === undefined ? '' : options.carried);
-  // Scripts get the order in which a survey tries the routes.
-  const all = options.json ? playbooksByJob([]) : playbooksByJob();
+  const all = playbooksByJob();
   if (requested !== undefined) {
     await showPlaybook(screen, namedIn(all, requested), options);
     return 0;
@@ -30,15 +30,22 @@ export async function playbooks(
     return 0;
   }
   const isShort = screen.width !== null && !options.all;
-  const lines = [...groupBy(isShort ? usualPlaybooks(all) : all, ({ job }) => job)].flatMap(([job, group]) =>
+  const examples = all.filter(({ name }) => EXAMPLES.includes(name));
+  const others = all.filter((playbook) => !examples.includes(playbook));
+  const linesOf = (heading: string, group: readonly ListedPlaybook[]): readonly string[] =>
     definitionLines(
       screen,
-      capitalised(job),
+      heading,
       group.map(({ name, title }) => [name, title]),
-    ),
-  );
-  await resultLines(screen, [...lines.slice(1), '']);
-  if (isShort) await screen.next('playbooks --all', `list all ${all.length} playbooks`);
+    );
+  const jobs = [...groupBy(isShort ? usualPlaybooks(others) : others, ({ job }) => job)];
+  await screen.result('Most people need only to-hsm or to-kms. keyferry migrate chooses its playbooks by itself.');
+  await resultLines(screen, [
+    ...jobs.flatMap(([job, group]) => linesOf(capitalised(job), group)),
+    ...linesOf('Examples for one pair of products', isShort ? [] : examples),
+    '',
+  ]);
+  if (isShort) await screen.next('playbooks --all', `list all ${all.length} playbooks, with the examples`);
   await screen.next(`playbooks ${all[0]?.name}`, 'see a playbook with its YAML');
   return 0;
 }

@@ -1,6 +1,6 @@
 /** Sorts the playbooks of the package by the job that they do. */
 import { fileURLToPath } from 'node:url';
-import { LISTED_FIRST, SERIES, SHIPPED, type ShippedName, USUAL } from '../../playbook/shipped.ts';
+import { SERIES, SHIPPED, type ShippedName, USUAL } from '../../playbook/shipped.ts';
 import { fieldOf, textOf } from '../../playbook/source-tree.ts';
 import { packagedPlaybook, packagedPlaybooks } from './package-files.ts';
 import { treeOf } from './read-devices.ts';
@@ -12,10 +12,10 @@ export interface ListedPlaybook {
 }
 
 /** Reads only the titles, so no adapter is loaded. Files that somebody has added to the package come last. */
-export function playbooksByJob(first: readonly ShippedName[] = LISTED_FIRST): readonly ListedPlaybook[] {
+export function playbooksByJob(): readonly ListedPlaybook[] {
   const present = packagedPlaybooks().toSorted();
-  const names = new Set([...first, ...(Object.keys(SHIPPED) as ShippedName[])]);
-  const shipped = [...names].flatMap((name) => (present.includes(name) ? { name, job: SHIPPED[name].job } : []));
+  const names = Object.keys(SHIPPED) as ShippedName[];
+  const shipped = names.flatMap((name) => (present.includes(name) ? { name, job: SHIPPED[name].job } : []));
   const added = present.filter((name) => !Object.hasOwn(SHIPPED, name)).map((name) => ({ name, job: 'other' }));
   return [...shipped, ...added].map((playbook) => ({
     ...playbook,
