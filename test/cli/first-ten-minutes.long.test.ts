@@ -65,12 +65,9 @@ test('list, show, dry run, run, Ctrl-C, status, resume, graph and report each fi
   };
 
   const list = await type('playbooks');
-  expect(list.screen.match(/(?<=^ {2})[a-z-]+(?= {2})/gm)?.slice(0, 2)).toEqual([
-    'classic-to-cloudhsm',
-    'yubihsm-to-kms',
-  ]);
+  expect(list.screen.match(/(?<=^ {2})[a-z-]+(?= {2})/gm)?.slice(0, 2)).toEqual(['to-hsm', 'to-kms']);
   const shown = await type(list.last, { rows: Number.POSITIVE_INFINITY });
-  expect(shown.screen).toContain('do: cluster.unwrap-key');
+  expect(shown.screen).toContain('do: target.unwrap-key');
   const dryRun = await type(shown.last);
   expect(dryRun.screen).toMatch(/500 of 500 keys will move.*\n.*its digest is new each time/);
 

@@ -3,9 +3,11 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
+import { usualMigration } from '../../operations/project/find-project.ts';
 import { packagedPlaybook } from '../../operations/project/package-files.ts';
 import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../operations/project/playbook-jobs.ts';
-import { EXAMPLES } from '../../playbook/shipped.ts';
+import { EXAMPLES, ROUTES } from '../../playbook/shipped.ts';
+import { quoted } from '../../primitives/encoding/shell-word.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
@@ -64,7 +66,8 @@ function namedIn(all: readonly ListedPlaybook[], requested: string): ListedPlayb
 }
 
 /** A file or a pipe gets only the YAML, so that people can begin their own playbook with it. */
-async function showPlaybook(screen: Screen, playbook: ListedPlaybook, { json, devices }: CommonOptions): Promise<void> {
+async function showPlaybook(screen: Screen, playbook: ListedPlaybook, options: CommonOptions): Promise<void> {
+  const { json, devices } = options;
   const { name, title } = playbook;
   const file = fileURLToPath(packagedPlaybook(`${name}.yaml`));
   const yaml = await readFile(file, 'utf8');
@@ -75,5 +78,14 @@ async function showPlaybook(screen: Screen, playbook: ListedPlaybook, { json, de
   await screen.result(`\n${screen.styles.bold(name)}: ${title}\nFile: ${file}`);
   await screen.next(`graph ${name}`, 'see its steps in short');
   if (!existsSync(devices)) await screen.next('init', 'describe your devices, or get simulated ones');
-  await screen.next(`run ${name} --dry-run`, 'see what it would do');
+  await screen.next(`run ${name}${roleOptions(name, options)} --dry-run`, 'see what it would do');
+}
+
+/** A general playbook calls its devices `source` and `target`, but the migration in this folder may have other names. */
+function roleOptions(playbook: string, options: CommonOptions): string {
+  const migration = usualMigration({ ...options, folder: options.folder ?? '.' });
+  if (migration === undefined || !ROUTES.some(({ name, isGeneral }) => name === playbook && isGeneral)) return '';
+  return Object.entries({ source: migration.from, target: migration.to })
+    .map(([role, device]) => (role === device ? '' : ` --device ${quoted(`${role}=${device}`)}`))
+    .join('');
 }
