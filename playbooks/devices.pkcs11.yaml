@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema/devices.schema.json
 #
-# Simulated devices for hsm-to-hsm.yaml. No real HSM is used, and every plan, run and report says so. For a real device, use the PKCS#11
+# Two simulated PKCS#11 devices. No real HSM is used, and every plan, run and report says so. For a real device, use the PKCS#11
 # module of its vendor:
 #
 #   source:

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema/devices.schema.json
 #
-# Simulated devices for classic-to-cloudhsm.yaml. No real HSM is used, and every plan, run and report says so. The state folders
+# A simulated CloudHSM Classic partition and cluster. No real HSM is used, and every plan, run and report says so. The state folders
 # contain the keys in plaintext. For real devices, use `driver: pkcs11` with the module of the vendor:
 #
 #   classic:

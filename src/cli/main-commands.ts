@@ -113,7 +113,7 @@ export function addStartCommands(program: Command, shell: Shell): void {
     .command('init')
     .summary('write the files for a new migration')
     .description(
-      'Asks which keys you want to move. Then writes a commented devices file with simulated devices, and migration.yaml. For the most common pairs of devices, it also writes a playbook.\n' +
+      'Asks which keys you want to move. Then writes a commented devices file with simulated devices, and migration.yaml.\n' +
         'For real tokens, it lists the PKCS#11 modules of this computer, loads those that you pick, and shows their tokens. It never logs in.\n' +
         'Overwrites nothing. Without a terminal, or with --from or --to, it does not ask.',
     )

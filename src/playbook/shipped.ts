@@ -114,8 +114,8 @@ export function routesBetween(source: DeviceSettings, target: DeviceSettings): t
 }
 
 /**
- * The `stepsDigest` of each playbook that `init` has written, in every release up to this one. Such a copy has no wish
- * of the operator in it, so it must not hold back the playbook of today. Never remove a digest.
+ * The `stepsDigest` of each playbook that earlier versions of `init` have copied. Such a copy has no wish of the
+ * operator in it, so it must not hold back the playbook of today. The list is complete: never add or remove a digest.
  */
 export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
   'classic-to-cloudhsm': [

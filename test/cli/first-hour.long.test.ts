@@ -31,12 +31,12 @@ describe('a playbook that selects no key', () => {
   test('names the input that selects the keys, and the input works as printed', async () => {
     const run = await aTrial('luna-classic', 'cloudhsm');
     await run("simulator fill classic --count 3 --prefix 'Zahlung Köln '");
-    const plan = await run('plan classic-to-cloudhsm.yaml');
+    const plan = await run('plan classic-to-cloudhsm');
     const wish = /3 keys have other labels; try (-i '[^']+')$/m.exec(plan)?.[1];
     expect(wish).toBe("-i 'prefix=Zahlung '");
-    expect(await run(`plan classic-to-cloudhsm.yaml ${wish}`)).toContain('3 of 3 keys will move');
+    expect(await run(`plan classic-to-cloudhsm ${wish}`)).toContain('3 of 3 keys will move');
     await run('simulator fill classic --count 1 --prefix web-');
-    expect(await run('plan classic-to-cloudhsm.yaml')).toContain("try -i 'prefix=Zahlung ' (3), or -i prefix= for all");
+    expect(await run('plan classic-to-cloudhsm')).toContain("try -i 'prefix=Zahlung ' (3), or -i prefix= for all");
   });
 
   test('suggests no value if the playbook retires or destroys keys', async () => {
@@ -77,9 +77,9 @@ describe('sample keys on simulated devices', () => {
   ])('from %s to %s: pairs on %s move with %s (%s)', async (from, to, device, playbook, type) => {
     const run = await aTrial(from, to);
     await run(`simulator fill ${device} --count 2 --type ${type} --prefix payments- --nonextractable-share 0.5`);
-    const result = await run(`run ${playbook}.yaml --yes`);
+    const result = await run(`run ${playbook} --yes`);
     expect(result).toContain('1 migrated, 1 skipped');
-    if (to === 'pkcs11') expect(await run('plan hsm-to-hsm.yaml --items')).toContain('has 1 certificate');
+    if (to === 'pkcs11') expect(await run('plan hsm-to-hsm --items')).toContain('has 1 certificate');
   });
 
   test('are possible on a device that stores no certificates', async () => {
@@ -127,7 +127,7 @@ describe('a survey', () => {
     const run = await withoutMigration('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 2 --prefix payments- --nonextractable-share 0');
     const file = join(run.cwd, 'classic-to-cloudhsm.yaml');
-    writeFileSync(file, readFileSync(file, 'utf8').replace('default: 2048', 'default: 3072'));
+    writeFileSync(file, (await run('playbooks classic-to-cloudhsm')).replace('default: 2048', 'default: 3072'));
     expect(await run('survey classic --to cluster')).toContain(
       'To move 2 keys: keyferry plan classic-to-cloudhsm.yaml',
     );
@@ -151,7 +151,7 @@ describe('playbooks with the roles source and target', () => {
     const run = await aTrial('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 4 --prefix payments- --nonextractable-share 0.5');
     expect(await run('plan replace-keys', 2)).toContain('no device source');
-    await run('run classic-to-cloudhsm.yaml --yes');
+    await run('run classic-to-cloudhsm --yes');
     const plan = await run('plan replace-keys');
     expect(plan).toMatch(/Using classic as source and cluster as target, as in run \d{8}-/);
     expect(plan).toMatch(/source → classic[\s\S]*target → cluster/);
@@ -161,7 +161,7 @@ describe('playbooks with the roles source and target', () => {
   test('get no devices by themselves if they retire or destroy keys, or if runs disagree', async () => {
     const run = await aTrial('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 1 --prefix payments-');
-    await run('run classic-to-cloudhsm.yaml --yes');
+    await run('run classic-to-cloudhsm --yes');
     for (const playbook of ['1-stop-encrypting', '2-stop-decrypting', '3-destroy -i elsewhere=nothing'])
       expect(await run(`plan retire-keys-${playbook}`, 2)).toContain('no device source');
     await run('run hsm-to-hsm --device source=cluster --device target=classic --yes');
@@ -196,10 +196,10 @@ describe('small obstacles', () => {
   test('plan, survey, report and graph write pages in the same way, and replace no other file', async () => {
     const run = await aTrial('pkcs11', 'pkcs11');
     await run('simulator fill source --count 1');
-    await run('run hsm-to-hsm.yaml --yes');
-    await run('plan hsm-to-hsm.yaml --out friday.plan');
+    await run('run hsm-to-hsm --yes');
+    await run('plan hsm-to-hsm --out friday.plan');
     const commands = [
-      'plan hsm-to-hsm.yaml',
+      'plan hsm-to-hsm',
       'plan show friday.plan',
       'survey source --to target',
       'report',

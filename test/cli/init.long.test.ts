@@ -43,14 +43,15 @@ async function initWith(dir: string, picks: readonly string[]): Promise<CliResul
   return await result;
 }
 
-test('Enter writes simulated devices, and an existing migration.yaml stays', async () => {
-  mkdirSync(join(cwd, 'trial'), { mode: 0o755 });
-  writeFileSync(join(cwd, 'trial/migration.yaml'), 'mine');
+test('Enter writes simulated devices, but nothing beside another migration.yaml', async () => {
+  mkdirSync(join(cwd, 'taken'), { mode: 0o755 });
+  writeFileSync(join(cwd, 'taken/migration.yaml'), 'mine');
+  expect((await keyferry(['init', 'taken'], [['Number [1]', '']])).code).toBe(2);
+  expect([yamlIn('taken/migration.yaml'), existsSync(join(cwd, 'taken/devices.yaml'))]).toEqual(['mine', false]);
   const { code, stdout } = await keyferry(['init', 'trial'], [['Number [1]', '']]);
   expect(code).toBe(0);
-  expect(stdout).toContain('Wrote devices.yaml, classic-to-cloudhsm.yaml.');
+  expect(stdout).toContain('Wrote devices.yaml, migration.yaml.');
   expect(yamlIn('trial/devices.yaml').devices.classic.driver).toBe('simulated');
-  expect(yamlIn('trial/migration.yaml')).toBe('mine');
 });
 
 test('every route gets a migration.yaml that names its devices', async () => {
@@ -133,7 +134,7 @@ test('finds two tokens, and the report names each moved key by a URI', async () 
   const oracle = new TokenOracle(SOFTHSM_MODULE, 'a: old', '1234');
   oracle.make({ type: 'aes', label: 'pay;1', id: Buffer.of(0, 255), usage: ['encrypt', 'decrypt'] });
   oracle.close();
-  expect(await keyferry(['run', 'to-hsm.yaml', '--yes', '-i', 'wrapping_bits=2048'])).toMatchObject({ code: 0 });
+  expect(await keyferry(['run', 'to-hsm', '--yes', '-i', 'wrapping_bits=2048'])).toMatchObject({ code: 0 });
   const report = async (...args: string[]): Promise<string> => (await runCli(['report', ...args], { cwd })).stdout;
   const { run, items } = JSON.parse(await report('--json'));
   const [{ targetUri, target }] = items;

@@ -1,5 +1,5 @@
 /** Runs `init` without a terminal: the names of adapters, its screen, and the examples in migration.yaml. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -32,9 +32,10 @@ test.each(['classic', ''])('--from "%s" begins no single name, and is refused wi
   expect(existsSync(join(cwd, 'devices.yaml'))).toBe(false);
 });
 
-test('the screen lists the playbook, but explains only the files that people need', async () => {
+test('init writes two files and no playbook, and the screen explains both', async () => {
   const [written, ...rest] = (await keyferry('init', '--yes')).stdout.split('\n');
-  expect(written).toBe('Wrote devices.yaml, classic-to-cloudhsm.yaml, migration.yaml.');
+  expect(written).toBe('Wrote devices.yaml, migration.yaml.');
+  expect(readdirSync(cwd).sort()).toEqual(['devices.yaml', 'migration.yaml']);
   expect(rest.join('\n').match(/[\w-]+\.yaml/g)).toEqual(['devices.yaml', 'migration.yaml']);
 });
 

@@ -26,7 +26,7 @@ import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
 // A command takes a second where two cores are shared with other tests.
-const PLAYBOOK = 'classic-to-cloudhsm.yaml';
+const PLAYBOOK = 'classic-to-cloudhsm';
 
 async function aFolder(count = 8): Promise<string> {
   const cwd = join(temporaryFolder(), 'work');
@@ -274,11 +274,11 @@ describe('a migration', () => {
   test('can be planned with the files from init, without changes to them', async () => {
     const cwd = folderOfTest();
     const { routes } = JSON.parse(readFileSync(join(REPOSITORY, 'playbooks/starter.json'), 'utf8'));
-    for (const { from, to, playbook } of routes) {
+    for (const { from, to } of routes) {
       const dir = join(cwd, `${from}-${to}`);
       expect(await runCli(['init', dir, '--from', from, '--to', to], { cwd })).toMatchObject({ code: 0 });
-      expect(await runCli(['plan', playbook, '--json'], { cwd: dir })).toMatchObject({ code: 0, stderr: '' });
-      for (const file of [playbook, 'devices.yaml']) {
+      expect(await runCli(['plan', '--json'], { cwd: dir })).toMatchObject({ code: 0, stderr: '' });
+      for (const file of ['migration.yaml', 'devices.yaml']) {
         const text = readFileSync(join(dir, file), 'utf8');
         expect(text).not.toMatch(/ playbooks\//);
         expect(existsSync(new URL(/\$schema=(\S+)/.exec(text)?.[1] ?? ''))).toBe(true);
@@ -296,7 +296,7 @@ describe('a migration', () => {
     expect([init.code, errorCode(init)]).toEqual([2, 'usage']);
     expect(readFileSync(join(cwd, 'devices.yaml'))).toEqual(before);
     // As if the first init had been killed between its two files.
-    rmSync(join(cwd, PLAYBOOK));
+    rmSync(join(cwd, 'migration.yaml'));
     expect((await keyferry('init', '.')).code).toBe(0);
     expect(readFileSync(join(cwd, 'devices.yaml'))).toEqual(before);
 

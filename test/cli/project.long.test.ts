@@ -1,9 +1,8 @@
 /** Commands find the migration of their folder, and use its files. */
+import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { readPlaybook, stepsDigest } from '../../src/operations/project/named-playbook.ts';
-import { readStarter } from '../../src/operations/project/starter.ts';
 import { STARTER_COPIES } from '../../src/playbook/shipped.ts';
 import { labelHex } from '../../src/primitives/keys/key-record.ts';
 import { PKCS11_TWIN } from '../../src/simulators/pkcs11/twin.ts';
@@ -137,12 +136,9 @@ test('an unedited copy of an earlier release does not hold back the playbook of 
   expect(await playbookWith(old.replace(/concurrency: \d+/, 'concurrency: 3'))).toBe('classic-to-cloudhsm');
 });
 
-test('a later release will know the playbooks that init writes today', async () => {
-  const files = [...(await readStarter()).routes.map(({ playbook }) => playbook), 'to-hsm.yaml'];
-  for (const file of files) {
-    const digest = stepsDigest(await readPlaybook(join(REPOSITORY, 'playbooks', file)));
-    expect(STARTER_COPIES[file.replace('.yaml', '')], `Add the digest of ${file} to STARTER_COPIES`).toContain(digest);
-  }
+test('the list of unedited copies is complete, because init copies no playbook', () => {
+  const digest = createHash('sha256').update(JSON.stringify(STARTER_COPIES)).digest('hex').slice(0, 16);
+  expect(digest).toBe('efbe6943e9900f72');
 });
 
 test('the menu of init names a YubiHSM and KMS as such, and their playbook still finds them', async () => {
@@ -153,5 +149,5 @@ test('the menu of init names a YubiHSM and KMS as such, and their playbook still
   const cwd = join(dir, 'job');
   expect(readFileSync(join(cwd, 'migration.yaml'), 'utf8')).toContain('from: yubihsm\nto: kms\n');
   expect(readFileSync(join(cwd, 'devices.yaml'), 'utf8')).not.toMatch(/token|account/);
-  expect(await runCli(['plan', 'yubihsm-to-kms.yaml'], { cwd })).toMatchObject({ code: 0 });
+  expect(await runCli(['plan', 'yubihsm-to-kms'], { cwd })).toMatchObject({ code: 0 });
 });

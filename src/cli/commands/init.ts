@@ -1,5 +1,5 @@
 /**
- * The command `init`: writes a devices file, a playbook and migration.yaml, as a start for the operator's own files.
+ * The command `init`: writes a devices file and migration.yaml, as a start for the operator's own files.
  * It never overwrites a file.
  */
 
@@ -24,7 +24,6 @@ export interface InitOptions extends CommonOptions, RouteWish {
   readonly host?: Readonly<Record<string, string>>;
 }
 
-/** The playbook is not explained, because a migration works without a look at it. */
 const GUIDE = `You work with two files:
   ${DEVICES_FILE}    says how to reach each device.
   ${MIGRATION_FILE}  describes the whole job, and can name a list of keys with waves and new names.
@@ -38,19 +37,13 @@ export async function init(shell: Shell, dir: string, options: InitOptions): Pro
   // With --host, the operator is preparing real devices. So the next commands create no sample keys and stop at the
   // plan, which somebody must read before a run.
   const isTrial = logins.length === 0 && files.sample !== null;
-  const prefix = isTrial ? 'payments-' : 'TEXT';
-  const fill = [`simulator fill ${files.sample} --count 10 --prefix ${prefix}`];
-  // A folder that has another file with this name has no migration.
-  const hasMigration = files.written.includes(MIGRATION_FILE);
-  const work = hasMigration
-    ? [logins.length === 0 ? 'migrate' : 'migrate --dry-run']
-    : ['plan', ...(isTrial ? ['run'] : [])].map((verb) => `${verb} ${files.playbook} -i prefix=${prefix}`);
-  const commands = [...(isTrial ? fill : ['devices']), ...work].map((each) => `${commandName(shell.io)} ${each}`);
+  const first = isTrial ? `simulator fill ${files.sample} --count 10 --prefix payments-` : 'devices';
+  const work = logins.length === 0 ? 'migrate' : 'migrate --dry-run';
+  const commands = [first, work].map((each) => `${commandName(shell.io)} ${each}`);
   const next = [...inDir, ...logins, ...commands].map((command) => `  ${command}\n`).join('');
-  const guide = hasMigration ? GUIDE : '';
   const text = options.json
     ? `${JSON.stringify({ dir, files: files.written })}\n`
-    : `Wrote ${files.written.join(', ')}.\n${guide}Next:\n${next}`;
+    : `Wrote ${files.written.join(', ')}.\n${GUIDE}Next:\n${next}`;
   await shell.io.stdout.write(text);
   return 0;
 }

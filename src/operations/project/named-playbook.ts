@@ -1,7 +1,7 @@
 /**
  * Reads the playbook that a command line names. A name without an extension means the playbook of the package, although
- * the folder may have an edited copy with this name, such as the one that `init` writes. People then believe that their
- * changes apply, so every command names such a copy, and none leaves out its approvals.
+ * the folder may have an edited copy with this name. People then believe that their changes apply, so every command
+ * names such a copy, and none leaves out its approvals.
  */
 
 import { createHash } from 'node:crypto';
@@ -28,7 +28,7 @@ const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false
 
 /**
  * Returns the files in the operator's folder that have the name of a playbook of the package, and differ from it.
- * A copy that `init` of any release has written, and that nobody has edited, does not count.
+ * A copy that `init` of an earlier release has written, and that nobody has edited, does not count.
  */
 export async function editedCopies(name: string, source?: DevicesSource): Promise<readonly string[]> {
   const edited: string[] = [];

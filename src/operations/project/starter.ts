@@ -1,6 +1,6 @@
 /**
- * The files with which a new folder starts. They are copied from the package, where tests run them. For each kind of
- * migration, playbooks/starter.json lists the files. It also describes the migrations that `demo` shows.
+ * The files with which a new folder starts: a devices file and a migration. For each kind of migration,
+ * playbooks/starter.json names a devices file of the package. It also describes the migrations that `demo` shows.
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,18 +20,18 @@ export interface RouteWish {
   readonly to?: string;
 }
 
-/** One kind of migration. The files are in the package's playbooks folder. */
+/** One kind of migration. */
 interface StarterRoute {
   /** The text that the operator sees when choosing a route. */
   readonly title: string;
   /** Names of the adapters. */
   readonly from: string;
   readonly to: string;
-  readonly playbook: string;
+  /** A file in the package's playbooks folder. */
   readonly devices: string;
-  /** The device that has the keys and the type of keys that the playbook moves, as arguments of `simulator fill`. */
+  /** The device that has the keys and the type of the sample keys, as arguments of `simulator fill`. */
   readonly sample: string;
-  /** Maps roles of the playbook to names of devices that read better in sentences. */
+  /** Maps the names in that file to names that read better in sentences. */
   readonly names?: Readonly<Record<string, string>>;
 }
 
@@ -69,8 +69,6 @@ export interface Starter {
 }
 
 export interface StarterFiles {
-  /** Name of the playbook in the new folder. Null if the folder has none. */
-  readonly playbook: string | null;
   /** See `StarterRoute.sample`. Null if the devices are real. */
   readonly sample: string | null;
   readonly written: readonly string[];
@@ -103,7 +101,7 @@ const APPROVERS = `
 #   bob: { public-key: bob.pem }
 `;
 
-/** Writes no playbook, because `migrate` finds its playbooks in the package. */
+/** For a pair of adapters without a route. */
 async function writeAnyPair(
   dir: string,
   { from = '', to = '' }: RouteWish,
@@ -135,7 +133,7 @@ ${entry('source', from)}${entry('target', to)}`;
     [DEVICES_FILE]: withHosts(devices, hosts) + APPROVERS,
     [MIGRATION_FILE]: migrationText('source', 'target'),
   });
-  return { playbook: null, sample: `source --type ${simulators[from]?.sampleType}`, written };
+  return { sample: `source --type ${simulators[from]?.sampleType}`, written };
 }
 
 const existsAlready = (path: string): KeyferryError =>
@@ -145,8 +143,8 @@ const existsAlready = (path: string): KeyferryError =>
 
 /**
  * Creates the folder if necessary. Rejects with `usage` if there is no such route or device, or if there is another
- * devices file or playbook with one of the names. In that case, nothing is written. Without `hasOwnNames`, the devices
- * are named after the roles of the playbook, on which scripts rely.
+ * file with one of the names. In that case, nothing is written. Without `hasOwnNames`, the devices are named after the
+ * roles of the example playbooks, as the manual shows them.
  */
 export async function writeStarter(
   dir: string,
@@ -170,38 +168,29 @@ export async function writeStarter(
   );
   const written = await writeFiles(dir, {
     [DEVICES_FILE]: devices + APPROVERS,
-    [route.playbook]: await packagedText(route.playbook),
     [MIGRATION_FILE]: migrationText(nameOf(source), nameOf(target.key)),
   });
-  return { playbook: route.playbook, sample: route.sample.replace(source, nameOf), written };
+  return { sample: route.sample.replace(source, nameOf), written };
 }
 
 /** Like `writeStarter`, for two real tokens. */
 export async function writeRealStarter(dir: string, devices: RealDevices): Promise<StarterFiles> {
-  const playbook = 'to-hsm.yaml';
   const written = await writeFiles(dir, {
     [DEVICES_FILE]: devicesText(devices) + APPROVERS,
-    [playbook]: await packagedText(playbook),
     [MIGRATION_FILE]: migrationText('source', 'target'),
   });
-  return { playbook, sample: null, written };
+  return { sample: null, written };
 }
 
-/** Returns the names of the files that have the wanted text now. */
+/** Returns the names of the files. */
 async function writeFiles(dir: string, files: Readonly<Record<string, string>>): Promise<readonly string[]> {
-  const written: string[] = [];
   try {
     const missing = new Map<string, string>();
     for (const [name, text] of Object.entries(files)) {
       const path = join(dir, name);
       if (!(await pathExists(path))) missing.set(path, text);
       // The same text is there if this command was killed before it had written all files. Then it continues.
-      else if ((await readFile(path, 'utf8')) !== text) {
-        // A playbook is of use without this file, and operators give its name to playbooks of their own.
-        if (name === MIGRATION_FILE && Object.keys(files).length > 2) continue;
-        throw existsAlready(path);
-      }
-      written.push(name);
+      else if ((await readFile(path, 'utf8')) !== text) throw existsAlready(path);
     }
     if (missing.size === 0) throw existsAlready(join(dir, DEVICES_FILE));
     await mkdir(dir, { recursive: true, mode: 0o755 });
@@ -214,7 +203,7 @@ async function writeFiles(dir: string, files: Readonly<Record<string, string>>):
       cause: error,
     });
   }
-  return written;
+  return Object.keys(files);
 }
 
 const migrationText = (
@@ -257,16 +246,9 @@ ${entries.join('\n')}
 `;
 }
 
+/** In the package, the path of the schema is relative, so it would not be valid in the new folder. */
 const packagedText = async (name: string): Promise<string> =>
-  inAnyFolder(await readFile(packagedPlaybook(name), 'utf8'));
-
-/**
- * Adapts the comments at the top of the files. In the package, they contain paths that are not valid in the new folder.
- */
-const inAnyFolder = (text: string): string =>
-  text
-    .replace('$schema=../schema/', `$schema=${packagedSchemas}`)
-    .replaceAll(/ playbooks\/([\w-]+\.yaml)(?: -d playbooks\/[\w.-]+\.yaml)?/g, ' $1');
+  (await readFile(packagedPlaybook(name), 'utf8')).replace('$schema=../schema/', `$schema=${packagedSchemas}`);
 
 /** Writes `host` into the entries of these devices. */
 function withHosts(devicesFile: string, hosts: Readonly<Record<string, string>>): string {

@@ -203,7 +203,7 @@ export async function playWholeMigration(job: Job): Promise<void> {
   const moved = keys - staying;
   try {
     await migration.begin();
-    await migration.keyferry('plan', 'classic-to-cloudhsm.yaml', '--out', 'friday.plan');
+    await migration.keyferry('plan', 'classic-to-cloudhsm', '--out', 'friday.plan');
     await migration.keyferry('run', 'friday.plan', '--yes');
     let seen = await migration.look();
     expect(seen.counts).toMatchObject({ moved, cannotLeave: staying });
@@ -224,7 +224,7 @@ export async function playWholeMigration(job: Job): Promise<void> {
     expect(seen.attention[0]?.text).toContain(`all of their ${2 * staying} listed files are in place`);
 
     // A second run finds every key there, and changes nothing in what people read.
-    await migration.keyferry('run', 'classic-to-cloudhsm.yaml', '--yes');
+    await migration.keyferry('run', 'classic-to-cloudhsm', '--yes');
     expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number), knowledge: expect.any(Array) });
 
     expect(seen.next).toContain('keyferry verify');
@@ -241,7 +241,7 @@ export async function playWholeMigration(job: Job): Promise<void> {
     expect(await migration.follow(seen.next)).toMatch(/may be destroyed after /);
 
     // Without its uses, no old key can be compared any more. Its good copy still counts.
-    for (const plan of ['friday.plan', 'classic-to-cloudhsm.yaml']) {
+    for (const plan of ['friday.plan', 'classic-to-cloudhsm']) {
       await migration.keyferry('run', plan, '--yes');
       expect(await migration.look()).toEqual({ ...seen, runs: expect.any(Number), knowledge: expect.any(Array) });
       expect(await migration.keyferry('verify')).toContain(`${moved} keys`);

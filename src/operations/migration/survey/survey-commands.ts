@@ -68,7 +68,6 @@ async function commandFor(
   const isMixed = keys.some(
     (key) => key.record.attributes.extractable !== false && key.route !== 'nothing' && key.by !== by,
   );
-  // The operator may have changed the copy that `init` has written.
   const [file = by] = await editedCopies(by, options);
   const playbook = await readPlaybook(file);
   const devices = Object.keys(playbook.devices).flatMap((role) => {
