@@ -73,7 +73,10 @@ export const SHIPPED = {
 
 export type ShippedName = keyof typeof SHIPPED;
 
-/** These playbooks show one pair of products. `to-hsm` and `to-kms` move the same keys. */
+/** Most people come for one of these two moves. */
+export const MAIN_MOVES = ['to-hsm', 'to-kms'] as const satisfies readonly ShippedName[];
+
+/** These playbooks show one pair of products. The main moves cover the same devices. */
 export const EXAMPLES: readonly string[] = [
   'classic-to-cloudhsm',
   'classic-to-kms',
@@ -84,8 +87,7 @@ export const EXAMPLES: readonly string[] = [
 
 /** A terminal lists only these playbooks, and the series. */
 export const USUAL: readonly string[] = [
-  'to-hsm',
-  'to-kms',
+  ...MAIN_MOVES,
   'to-vault',
   'hsm-to-cloud-package',
   'replace-keys',

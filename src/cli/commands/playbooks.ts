@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { usualMigration } from '../../operations/project/find-project.ts';
 import { packagedPlaybook } from '../../operations/project/package-files.ts';
 import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../operations/project/playbook-jobs.ts';
-import { EXAMPLES, ROUTES } from '../../playbook/shipped.ts';
+import { EXAMPLES, MAIN_MOVES, ROUTES } from '../../playbook/shipped.ts';
 import { quoted } from '../../primitives/encoding/shell-word.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -41,7 +41,8 @@ export async function playbooks(
       group.map(({ name, title }) => [name, title]),
     );
   const jobs = [...groupBy(isShort ? usualPlaybooks(others) : others, ({ job }) => job)];
-  await screen.result('Most people need only to-hsm or to-kms. keyferry migrate chooses its playbooks by itself.');
+  const main = MAIN_MOVES.join(' or ');
+  await screen.result(`Most people need only ${main}. keyferry migrate chooses its playbooks by itself.`);
   await resultLines(screen, [
     ...jobs.flatMap(([job, group]) => linesOf(capitalised(job), group)),
     ...linesOf('Examples for one pair of products', isShort ? [] : examples),
@@ -81,7 +82,7 @@ async function showPlaybook(screen: Screen, playbook: ListedPlaybook, options: C
   await screen.next(`run ${name}${roleOptions(name, options)} --dry-run`, 'see what it would do');
 }
 
-/** A general playbook calls its devices `source` and `target`, but the migration in this folder may have other names. */
+/** A general playbook calls its devices `source` and `target`, but this folder's migration may have other names. */
 function roleOptions(playbook: string, options: CommonOptions): string {
   const migration = usualMigration({ ...options, folder: options.folder ?? '.' });
   if (migration === undefined || !ROUTES.some(({ name, isGeneral }) => name === playbook && isGeneral)) return '';

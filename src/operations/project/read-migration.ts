@@ -38,7 +38,7 @@ export type GivenMigration = Pick<SessionOptions, 'migrationFile' | 'migrationIn
 
 export type NamedPlaces = Pick<SessionOptions, 'home' | 'hasHome' | 'folder' | 'namedMigration'>;
 
-/** For screens that only read the records: the options that decide which migration they follow, and how they name it. */
+/** Returns the options that decide which migration a screen follows, and how its suggestions name that file. */
 export function namedPlaces({ home, hasHome, folder, namedMigration }: NamedPlaces): NamedPlaces & GivenMigration {
   return { home, hasHome, folder, namedMigration, migrationFile: namedMigration };
 }

@@ -23,11 +23,10 @@ test('the general routes come first, and the routes through files last, because 
   expect(ranks).toEqual(ranks.toSorted());
 });
 
-test('the usual playbook for a move, and every playbook that init offers, has a route', async () => {
+test('the usual playbook for a move, and every pair of devices that init offers, has a route', async () => {
   expect(ROUTES.map(({ name }) => name)).toContain(STAGES.move.playbook);
-  const routes = ROUTES.map(({ name, from, to }) => [`${name}.yaml`, from, to]);
-  for (const { playbook, from, to } of (await readStarter()).routes)
-    expect(routes).toContainEqual([playbook, from, to]);
+  const routes = ROUTES.map(({ from, to }) => [from, to]);
+  for (const { from, to } of (await readStarter()).routes) expect(routes).toContainEqual([from, to]);
 });
 
 test('the three steps of a retirement, and unknown stages, count as retiring', () => {
