@@ -44,7 +44,7 @@ const GENERAL_FORMATS: Readonly<Record<string, string>> = {
   mapping: 'csv',
 };
 
-/** Warns if the name promises another format than the file gets. Scripts rely on such commands, so they still work. */
+/** Warns if the name promises another format than the file gets. */
 export async function warnAboutName(shell: Shell, path: string | undefined, format: string): Promise<void> {
   if (path === undefined) return;
   const expected = expectedFormat(path);

@@ -71,12 +71,12 @@ test('the survey says how to write the list of keys, which is sorted and ready f
 
   fixture.describe('keys: keys.csv\ninputs: { wrapping_bits: 2048 }');
   const filledIn = [heading, rows[0]?.replace(/,{5}$/, 'pilot$&'), rows[1]];
-  const withOwnColumn = [`${heading},Wave`, `${rows[0]},pilot`, `${rows[1]},`];
-  for (const lines of [filledIn, withOwnColumn]) {
-    fixture.write('keys.csv', lines.join('\n'));
-    const { stages } = await fixture.migrate(0, '--dry-run', '--wave', 'pilot');
-    expect(stages.map(({ summary }) => summary.move)).toEqual([1]);
-  }
+  fixture.write('keys.csv', filledIn.join('\n'));
+  const { stages } = await fixture.migrate(0, '--dry-run', '--wave', 'pilot');
+  expect(stages.map(({ summary }) => summary.move)).toEqual([1]);
+
+  fixture.write('keys.csv', [`${heading},Wave`, `${rows[0]},pilot`, `${rows[1]},`].join('\n'));
+  expect(JSON.stringify(await fixture.migrate(2, '--dry-run'))).toContain('the column wave only once');
 });
 
 test('a survey replaces its own file of any format, and loses nothing that people have written', async () => {

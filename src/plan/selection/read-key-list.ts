@@ -248,8 +248,8 @@ function rowsOf(
   for (const [at, cell] of heading.entries())
     if (hidden?.hasColumn(at + 1) && isDecisive(at) && at !== columns?.id && at !== columns?.class)
       refuse(cell, `the column ${cell.text} is hidden, so it is not clear whether it counts`, 'show it, or delete it');
-  // The list from `survey` has an empty column for waves. A script may add its own column after it.
-  const lastWave = heading.findLastIndex(({ text }) => text.toLowerCase() === 'wave');
+  for (const cell of heading.filter(({ text }, at) => text.toLowerCase() === 'wave' && !known.has(at)))
+    refuse(cell, `the column ${cell.text} would be ignored`, 'the list can have the column wave only once');
   const lacking = Object.entries({
     'new-label': columns?.newLabel ?? -1,
     'new-id': columns?.newId ?? -1,
@@ -301,7 +301,7 @@ function rowsOf(
     }
     const long = cells.find(({ text }) => text.length > MAX_CELL_CHARACTERS);
     if (long !== undefined) refuse(long, `the cell is longer than ${MAX_CELL_CHARACTERS} characters`);
-    const flawed = cells.filter(({ flaw }, at) => flaw !== undefined && (isDecisive(at) || at === lastWave));
+    const flawed = cells.filter(({ flaw }, at) => flaw !== undefined && isDecisive(at));
     for (const cell of flawed) refuseFlaw(cell);
     if (first === undefined || long !== undefined || flawed.length > 0) return [];
     for (const [at, cell] of cells.entries())
@@ -350,7 +350,7 @@ function rowsOf(
         ...names,
         newName: newLabel === undefined && newId === undefined ? undefined : { label: newLabel, id: newId },
         // An accent can be a character of its own, and two waves must not look the same.
-        wave: (cell('wave')?.text ?? cells[lastWave]?.text)?.normalize() || undefined,
+        wave: cell('wave')?.text.normalize() || undefined,
         columns: others.length === 0 ? undefined : Object.fromEntries(others),
       },
     ];

@@ -84,7 +84,7 @@ describe('a title', () => {
   });
 
   test('of the user gets no warning', async () => {
-    const titles = 'owner,date,type,kind,size,note,team,ip,kcv,trust,wave,wave,AdoptSuccessor,TrustStatement';
+    const titles = 'owner,date,type,kind,size,note,team,ip,kcv,trust,wave,AdoptSuccessor,TrustStatement';
     expect((await keyList(`label,${titles}\na\n`)).notes).toEqual([]);
   });
 });

@@ -39,7 +39,7 @@ class KeysByForm {
 
 function formsOf(name: ObjectName): readonly string[] {
   if (name.class === 'public') return [];
-  // Scripts may name the pair of a backup by the id that it had before it was marked.
+  // A restore marks the id of its key pair, and must find the pair again if it is repeated with the same inputs.
   return opensBackup(name) ? [...formsOfKey(name), `id ${withoutBackupMark(name).id}`] : formsOfKey(name);
 }
 
