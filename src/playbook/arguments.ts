@@ -226,9 +226,12 @@ function withValueCheck(expression: Expression, shape: Shape): Expression {
       const problem = valueProblem(value, shape);
       if (problem === undefined) return value;
       const { file, line, column } = expression.place;
+      const inputs = new Set(expression.references.flatMap((each) => (each.kind === 'input' ? each.name : [])));
+      const advice = inputs.size === 0 ? '' : ` Check the input ${[...inputs].join(' and ')}.`;
       throw new KeyferryError(
         'argument-invalid',
-        `The value of the expression at ${file}:${line}:${column} ${problem}.`,
+        `The value of the expression at ${file}:${line}:${column} ${problem}.${advice}`,
+        advice === '' ? {} : { hint: advice.trim() },
       );
     },
   };

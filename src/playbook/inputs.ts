@@ -208,7 +208,8 @@ export function secretReference(text: string, name: string, folder?: string): Se
   return source === 'file' && rest !== undefined ? { file: expandPath(rest, folder ?? '.') } : undefined;
 }
 
-function expected(spec: InputSpec): string {
+/** Says which values the input accepts, as in `a whole number`. */
+export function expected(spec: InputSpec): string {
   if (spec.enum !== undefined) return `one of ${spec.enum.join(', ')}`;
   const kinds = {
     string: 'text',

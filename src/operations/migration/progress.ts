@@ -3,6 +3,8 @@
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../../device/adapter.ts';
 import { listedName, readDecisions } from '../../plan/selection/listed-keys.ts';
+import { expected, readInput } from '../../playbook/inputs.ts';
+import { requireKnownWords } from '../../playbook/known-words.ts';
 import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
 import { type ROUTES, routesBetween } from '../../playbook/shipped.ts';
 import { isConverting, OWN_INPUTS, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
@@ -73,6 +75,7 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const work = { caller: { ...caller, trials: caller.trials ?? new Map() }, migration, options, follow };
   requireKnownChanges(givenInputs(work));
   requireKnownHash(givenInputs(work));
+  requireKnownWords(givenInputs(work));
   await requireKnownOmissions(givenInputs(work));
   await requireUsedInputs(work, routesBetween(from, to));
   // With a plan file, the list is read later, because no change in it may keep an unfinished run from its end.
@@ -105,16 +108,23 @@ const INSTEAD_OF_INPUT: ReadonlyMap<string, string> = new Map([
   ['manifest', 'Name the manifest under data or deks.'],
 ]);
 
-/** Refuses an input that could have no effect on any key, because no stage between these devices passes it on. */
+/** Refuses an input that could have no effect on any key, because no stage between these devices accepts it. */
 async function requireUsedInputs(work: Work, routes: typeof ROUTES): Promise<void> {
   const { migration } = work;
-  const given = Object.keys(givenInputs(work));
+  const texts = givenInputs(work);
+  const given = Object.keys(texts);
   const used = new Set<string>(OWN_INPUTS);
+  const expectations = new Map<string, string>();
   const firstUnused = (): string | undefined => given.find((name) => name === 'prefix' || !used.has(name));
   if (firstUnused() === undefined && migration.playbooks === undefined) return;
   const read = async (stage: StageName, shipped?: string): Promise<void> => {
     const { inputs } = await playbookOf(work, stage, shipped);
-    for (const name of Object.keys(inputs)) if (name !== STAGES[stage].sets) used.add(name);
+    for (const [name, spec] of Object.entries(inputs)) {
+      if (name === STAGES[stage].sets) continue;
+      const text = texts[name];
+      if (text === undefined || readInput(text, spec, undefined) !== undefined) used.add(name);
+      else expectations.set(name, expected(spec));
+    }
   };
   const mover = routes.find(({ isGeneral }) => isGeneral)?.name;
   for (const stage of STAGE_NAMES.filter((name) => name !== 'escrow' || migration.escrow))
@@ -124,6 +134,10 @@ async function requireUsedInputs(work: Work, routes: typeof ROUTES): Promise<voi
     if (restoredBy === undefined) await read('move', name);
   const name = firstUnused();
   if (name === undefined) return;
+  if (expectations.has(name))
+    throw new KeyferryError('input-invalid', `The input ${name} must be ${expectations.get(name)}; nothing was done.`, {
+      hint: `Correct it, after -i or under inputs in ${work.options.migration}.`,
+    });
   throw new KeyferryError('input-invalid', `The migration cannot use the input ${name}; nothing was done.`, {
     hint: INSTEAD_OF_INPUT.get(name) ?? suggestion(name, used) ?? 'No playbook of this migration has it. Remove it.',
   });

@@ -13,12 +13,14 @@ import {
   losingRoles,
   needsLedger,
 } from '../../plan/steps/gated-steps.ts';
+import { requireFittingInputs } from '../../plan/steps/input-arguments.ts';
 import { lockedDevices, usableMechanisms } from '../../plan/steps/routes.ts';
 import { type Leak, leakIn, simulatorLeaks } from '../../plan/steps/simulator-leaks.ts';
 import { actionsIn, actionsOf } from '../../playbook/actions.ts';
 import { bindContracts, contractRoles } from '../../playbook/bind-contracts.ts';
 import { bindDevices } from '../../playbook/bind-devices.ts';
 import { requireStatements, resolveInputs, type SecretsMode } from '../../playbook/inputs.ts';
+import { requireKnownWords } from '../../playbook/known-words.ts';
 import type { Json, Playbook } from '../../playbook/model.ts';
 import { parsePlaybookDocument } from '../../playbook/parse-playbook.ts';
 import { fromJson } from '../../playbook/source-tree.ts';
@@ -193,6 +195,11 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   const overrides = needed({ ...earlier, ...planned, ...options.device });
   const bound = bindDevices({ playbook: { devices: needed(general.devices) }, file, overrides });
   const playbook = await playbookFor(general, bound, inputs);
+  // A run that has begun is not checked again, so that it can be finished.
+  if (plan === undefined) {
+    requireKnownWords(inputs);
+    requireFittingInputs(playbook, inputs);
+  }
   // A migration can get a manifest while a run waits. So the gate gets the adapter before the first intent.
   const needsFiles = playbook.files !== undefined || hasGatedStep(playbook);
   if (needsFiles) ledger.files.adapter = (await loadFileJob()).files;

@@ -3,13 +3,13 @@
 import type { BoundDevice } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
 import { holdersOfImports } from '../../../gate/assessment/recorded.ts';
+import { requireKnownWords } from '../../../playbook/known-words.ts';
 import { refuseTrustInput } from '../../../playbook/migration-file.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../../primitives/keys/allowed-losses.ts';
+import { lossesIn } from '../../../primitives/keys/allowed-losses.ts';
 import { requireKnownHash } from '../../../primitives/keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../../../primitives/keys/key-record.ts';
 import { whyNoStatement } from '../../../primitives/keys/statement.ts';
-import { suggestion } from '../../../primitives/schema/nearest.ts';
 import { replaceListing } from '../../../records/identity/listings.ts';
 import { isCleared } from '../../../records/ledger/findings.ts';
 import { LeaveList, readLeaveList } from '../../../records/ledger/leave-list.ts';
@@ -71,6 +71,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
   if (options.migrationFile !== undefined) refuseTrustInput(options.input, options.migrationFile);
   requireConsents(options.input);
+  requireKnownWords(options.input);
   requireKnownHash(options.input);
   const ledger = await ledgerIn(options.home, options);
   if (options.withoutComputer !== undefined && ledger.others === undefined)
@@ -230,8 +231,8 @@ function workingAgainNotes({ head, objects }: CheckedDevice, ledger: Ledger): re
   return working.length === 0 ? [] : [workingAgainNote(head.device.name, working)];
 }
 
-/** Throws `input-invalid` for a placeholder in a statement, and for a loss that has no such name. */
-function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: SessionOptions['input']): void {
+/** Throws `input-invalid` for a placeholder in a statement. */
+function requireConsents({ elsewhere = '', trust = '' }: SessionOptions['input']): void {
   for (const [name, text] of Object.entries({ elsewhere, trust })) {
     const why = text === '' ? null : whyNoStatement(text, name);
     if (why === null) continue;
@@ -239,11 +240,6 @@ function requireConsents({ elsewhere = '', trust = '', allow_lost: losses }: Ses
       hint: 'Write in your own words what is true, and who says so.',
     });
   }
-  const unknown = lossesIn(losses).find((name) => !new RegExp(LOSSES_PATTERN).test(name));
-  if (unknown !== undefined)
-    throw new KeyferryError('input-invalid', `allow_lost has no use or restriction ${unknown}; nothing was done.`, {
-      hint: suggestion(unknown, LOSS_NAMES) ?? `Choose among: ${LOSS_NAMES.join(', ')}, user:NAME`,
-    });
 }
 
 /** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
