@@ -88,7 +88,7 @@ test('list, show, dry run, run, Ctrl-C, status, resume, graph and report each fi
   expect(await copies()).toBe(500);
   const graph = await type('graph');
   expect(graph.screen).toMatch(
-    /planned.*\n.*preparing[\s\S]* done .*\n.*THE RUN IS HERE[\s\S]*wrap-key.*\n.*cluster\.unwrap-key/,
+    /planned.*\n.*preparing[\s\S]* done .*\n.*THE RUN IS HERE[\s\S]*wrap-key.*\n.*target\.unwrap-key/,
   );
   const report = await type(graph.last);
   expect(report.screen).toContain('500 keys: 500 migrated');
