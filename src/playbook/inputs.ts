@@ -123,14 +123,15 @@ function noSelection(problems: readonly string[]): KeyferryError {
  * because it claims nothing. A run that has begun is not checked again, so that it can be finished.
  */
 export function requireStatements(playbook: Playbook, inputs: Readonly<Record<string, Json>>): void {
-  for (const name of statementInputs(playbook)) {
-    const text = inputs[name];
-    const why = typeof text === 'string' && text !== '' ? whyNoStatement(text, name) : null;
-    if (why === null) continue;
-    throw new KeyferryError('input-invalid', `The input "${name}" is no statement, because ${why}; nothing was done.`, {
-      hint: 'Write in your own words what is true, and who says so.',
-    });
-  }
+  for (const name of statementInputs(playbook)) requireStatement(name, inputs[name]);
+}
+
+export function requireStatement(name: string, text: Json | undefined): void {
+  const why = typeof text === 'string' && text !== '' ? whyNoStatement(text, name) : null;
+  if (why === null) return;
+  throw new KeyferryError('input-invalid', `The input "${name}" is no statement, because ${why}; nothing was done.`, {
+    hint: 'Write in your own words what is true, and who says so.',
+  });
 }
 
 /**

@@ -9,7 +9,6 @@ import {
   MIGRATION_FILE,
   type RouteWish,
   readStarter,
-  type StarterFiles,
   writeRealStarter,
   writeStarter,
 } from '../../operations/project/starter.ts';
@@ -24,6 +23,7 @@ export interface InitOptions extends CommonOptions, RouteWish {
   readonly host?: Readonly<Record<string, string>>;
 }
 
+const FILES = [DEVICES_FILE, MIGRATION_FILE];
 const GUIDE = `You work with two files:
   ${DEVICES_FILE}    says how to reach each device.
   ${MIGRATION_FILE}  describes the whole job, and can name a list of keys with waves and new names.
@@ -31,19 +31,19 @@ const GUIDE = `You work with two files:
 
 export async function init(shell: Shell, dir: string, options: InitOptions): Promise<number> {
   const { host = {} } = options;
-  const files = await writeChosen(shell, dir, { ...options, ...(await withFullNames(shell, options)) });
+  const sample = await writeChosen(shell, dir, { ...options, ...(await withFullNames(shell, options)) });
   const inDir = dir === '.' ? [] : [`cd ${quotedPath(dir)}`];
   const logins = [...new Set(Object.values(host))].map((each) => `ssh ${quoted(each)} keyferry --version`);
   // With --host, the operator is preparing real devices. So the next commands create no sample keys and stop at the
   // plan, which somebody must read before a run.
-  const isTrial = logins.length === 0 && files.sample !== null;
-  const first = isTrial ? `simulator fill ${files.sample} --count 10 --prefix payments-` : 'devices';
+  const isTrial = logins.length === 0 && sample !== null;
+  const first = isTrial ? `simulator fill ${sample} --count 10 --prefix payments-` : 'devices';
   const work = logins.length === 0 ? 'migrate' : 'migrate --dry-run';
   const commands = [first, work].map((each) => `${commandName(shell.io)} ${each}`);
   const next = [...inDir, ...logins, ...commands].map((command) => `  ${command}\n`).join('');
   const text = options.json
-    ? `${JSON.stringify({ dir, files: files.written })}\n`
-    : `Wrote ${files.written.join(', ')}.\n${GUIDE}Next:\n${next}`;
+    ? `${JSON.stringify({ dir, files: FILES })}\n`
+    : `Wrote ${FILES.join(', ')}.\n${GUIDE}Next:\n${next}`;
   await shell.io.stdout.write(text);
   return 0;
 }
@@ -66,9 +66,9 @@ const REAL_TOKENS = { title: 'between two real tokens: look for PKCS#11 modules 
 
 /**
  * Asks the operator which migration the files are for. Does not ask if the options already say it, or if there is no
- * terminal.
+ * terminal. Returns the arguments of `simulator fill`, or null if the devices are real.
  */
-async function writeChosen({ io }: Shell, dir: string, options: InitOptions): Promise<StarterFiles> {
+async function writeChosen({ io }: Shell, dir: string, options: InitOptions): Promise<string | null> {
   const { host = {} } = options;
   const [first, ...others] = (await readStarter()).routes;
   const isDecided = options.from !== undefined || options.to !== undefined || options.json || options.yes;
@@ -78,5 +78,6 @@ async function writeChosen({ io }: Shell, dir: string, options: InitOptions): Pr
   const question = `Which keys do you want to move? 1 to ${others.length + 1} begin with simulated devices.`;
   const choice = await choose<RouteWish & { title: string }>(io, question, [first, ...others, ...real]);
   if (choice !== REAL_TOKENS) return await writeStarter(dir, choice, host, { hasOwnNames: real.length > 0 });
-  return await writeRealStarter(dir, await (await import('../views/token-picker.ts')).pickTokens(io));
+  await writeRealStarter(dir, await (await import('../views/token-picker.ts')).pickTokens(io));
+  return null;
 }

@@ -4,14 +4,14 @@
  * them with those of a rehearsal, keyferry refuses and names the option to add.
  */
 
-import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { missingMigration } from '../../playbook/migration-file.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { STATE_KINDS, stateFolder, stateRecord } from '../../primitives/storage/state-records.ts';
-import { isMigrationFile, knowsMigration, USUAL_MIGRATION } from './read-migration.ts';
+import { isMigrationFile, knowsMigration, realPath, USUAL_MIGRATION } from './read-migration.ts';
 
 const USUAL_HOME = '.keyferry';
 const USUAL_DEVICES = 'devices.yaml';
@@ -28,7 +28,6 @@ export interface PlaceQuestion {
   readonly home?: string | undefined;
 }
 
-const realPath = (path: string): string => (existsSync(path) ? realpathSync(path) : resolve(path));
 const isSame = (one: string, other: string): boolean => realPath(one) === realPath(other);
 const asArgument = (path: string): string => quotedPath(relative('.', path));
 const homeOption = (home: string): string => `--home ${asArgument(home)}`;

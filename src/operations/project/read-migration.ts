@@ -62,7 +62,7 @@ interface MigrationLocation {
   readonly record?: MigrationRecord;
 }
 
-const realPath = (path: string): string => (existsSync(path) ? realpathSync(path) : resolve(path));
+export const realPath = (path: string): string => (existsSync(path) ? realpathSync(path) : resolve(path));
 const shown = (path: string): string => relative('.', path);
 
 /** Also forgets the earlier places of this migration at which its file no longer is. */

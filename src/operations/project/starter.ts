@@ -68,12 +68,6 @@ export interface Starter {
   readonly demos: readonly StarterDemo[];
 }
 
-export interface StarterFiles {
-  /** See `StarterRoute.sample`. Null if the devices are real. */
-  readonly sample: string | null;
-  readonly written: readonly string[];
-}
-
 /** The settings of one device in the devices file. */
 export type DeviceEntry = Readonly<Record<string, string | { readonly prompt: string }>>;
 export type RealDevices = Readonly<Record<'source' | 'target', DeviceEntry>>;
@@ -106,7 +100,7 @@ async function writeAnyPair(
   dir: string,
   { from = '', to = '' }: RouteWish,
   hosts: Readonly<Record<string, string>>,
-): Promise<StarterFiles> {
+): Promise<string> {
   const { simulators } = await readStarter();
   const targets = Object.keys(simulators);
   const sources = targets.filter((adapter) => simulators[adapter]?.sampleType !== undefined);
@@ -129,11 +123,8 @@ async function writeAnyPair(
 # docs/8-reference/settings.md.
 devices:
 ${entry('source', from)}${entry('target', to)}`;
-  const written = await writeFiles(dir, {
-    [DEVICES_FILE]: withHosts(devices, hosts) + APPROVERS,
-    [MIGRATION_FILE]: migrationText('source', 'target'),
-  });
-  return { sample: `source --type ${simulators[from]?.sampleType}`, written };
+  await writeFiles(dir, withHosts(devices, hosts), migrationText('source', 'target'));
+  return `source --type ${simulators[from]?.sampleType}`;
 }
 
 const existsAlready = (path: string): KeyferryError =>
@@ -144,14 +135,14 @@ const existsAlready = (path: string): KeyferryError =>
 /**
  * Creates the folder if necessary. Rejects with `usage` if there is no such route or device, or if there is another
  * file with one of the names. In that case, nothing is written. Without `hasOwnNames`, the devices are named after the
- * roles of the example playbooks, as the manual shows them.
+ * roles of the example playbooks, as the manual shows them. Returns the `sample` of the route.
  */
 export async function writeStarter(
   dir: string,
   wish: RouteWish = {},
   hosts: Readonly<Record<string, string>> = {},
   { hasOwnNames = false } = {},
-): Promise<StarterFiles> {
+): Promise<string> {
   const { from, to } = wish;
   const { routes } = await readStarter();
   const route = routes.find((each) => each.from === (from ?? each.from) && each.to === (to ?? each.to));
@@ -166,24 +157,17 @@ export async function writeStarter(
     /(?<=^ {2}|^# {3}|state: simulated\/)[\w-]+(?=:|$)/gm,
     nameOf,
   );
-  const written = await writeFiles(dir, {
-    [DEVICES_FILE]: devices + APPROVERS,
-    [MIGRATION_FILE]: migrationText(nameOf(source), nameOf(target.key)),
-  });
-  return { sample: route.sample.replace(source, nameOf), written };
+  await writeFiles(dir, devices, migrationText(nameOf(source), nameOf(target.key)));
+  return route.sample.replace(source, nameOf);
 }
 
 /** Like `writeStarter`, for two real tokens. */
-export async function writeRealStarter(dir: string, devices: RealDevices): Promise<StarterFiles> {
-  const written = await writeFiles(dir, {
-    [DEVICES_FILE]: devicesText(devices) + APPROVERS,
-    [MIGRATION_FILE]: migrationText('source', 'target'),
-  });
-  return { sample: null, written };
+export async function writeRealStarter(dir: string, devices: RealDevices): Promise<void> {
+  await writeFiles(dir, devicesText(devices), migrationText('source', 'target'));
 }
 
-/** Returns the names of the files. */
-async function writeFiles(dir: string, files: Readonly<Record<string, string>>): Promise<readonly string[]> {
+async function writeFiles(dir: string, devices: string, migration: string): Promise<void> {
+  const files = { [DEVICES_FILE]: devices + APPROVERS, [MIGRATION_FILE]: migration };
   try {
     const missing = new Map<string, string>();
     for (const [name, text] of Object.entries(files)) {
@@ -203,7 +187,6 @@ async function writeFiles(dir: string, files: Readonly<Record<string, string>>):
       cause: error,
     });
   }
-  return Object.keys(files);
 }
 
 const migrationText = (

@@ -3,13 +3,13 @@
 import type { BoundDevice } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
 import { holdersOfImports } from '../../../gate/assessment/recorded.ts';
+import { requireStatement } from '../../../playbook/inputs.ts';
 import { requireKnownWords } from '../../../playbook/known-words.ts';
 import { refuseTrustInput } from '../../../playbook/migration-file.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { lossesIn } from '../../../primitives/keys/allowed-losses.ts';
 import { requireKnownHash } from '../../../primitives/keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../../../primitives/keys/key-record.ts';
-import { whyNoStatement } from '../../../primitives/keys/statement.ts';
 import { replaceListing } from '../../../records/identity/listings.ts';
 import { isCleared } from '../../../records/ledger/findings.ts';
 import { LeaveList, readLeaveList } from '../../../records/ledger/leave-list.ts';
@@ -70,7 +70,7 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
   const file = await readDevices(options);
   const settings = new Map([names.old, ...names.others].map((name) => [name, namedDevice(file, name)]));
   if (options.migrationFile !== undefined) refuseTrustInput(options.input, options.migrationFile);
-  requireConsents(options.input);
+  for (const name of ['elsewhere', 'trust']) requireStatement(name, options.input[name]);
   requireKnownWords(options.input);
   requireKnownHash(options.input);
   const ledger = await ledgerIn(options.home, options);
@@ -229,17 +229,6 @@ function switchedOffUses(checked: CheckedDevice, ledger: Ledger, allowed: readon
 function workingAgainNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
   const working = objects.flatMap((object) => ('key' in object && worksAgain(object.key, ledger) ? object.key : []));
   return working.length === 0 ? [] : [workingAgainNote(head.device.name, working)];
-}
-
-/** Throws `input-invalid` for a placeholder in a statement. */
-function requireConsents({ elsewhere = '', trust = '' }: SessionOptions['input']): void {
-  for (const [name, text] of Object.entries({ elsewhere, trust })) {
-    const why = text === '' ? null : whyNoStatement(text, name);
-    if (why === null) continue;
-    throw new KeyferryError('input-invalid', `The input "${name}" is no statement, because ${why}; nothing was done.`, {
-      hint: 'Write in your own words what is true, and who says so.',
-    });
-  }
 }
 
 /** Returns the serial numbers of the HSMs that have a second copy of material which a key service may need again. */
