@@ -18,7 +18,7 @@ interface ShippedRoute {
 
 type Job = 'move' | 'replace' | 'check or retire' | 'back up' | 'hand over' | 'administer';
 
-/** A survey tries the routes in this order. `keyferry playbooks` keeps the order too, after `LISTED_FIRST`. */
+/** A survey tries the routes in this order. `keyferry playbooks` keeps the order too. */
 export const SHIPPED = {
   'to-hsm': { job: 'move', route: { from: 'key-source', to: 'key-target', isGeneral: true } },
   'to-kms': { job: 'move', route: { from: 'key-source', to: 'kms', isGeneral: true } },
@@ -74,13 +74,20 @@ export const SHIPPED = {
 export type ShippedName = keyof typeof SHIPPED;
 
 /** Most people come for one of these two moves. */
-export const LISTED_FIRST = ['classic-to-cloudhsm', 'yubihsm-to-kms'] as const satisfies readonly ShippedName[];
+export const MAIN_MOVES = ['to-hsm', 'to-kms'] as const satisfies readonly ShippedName[];
+
+/** These playbooks show one pair of products. The main moves cover the same devices. */
+export const EXAMPLES: readonly string[] = [
+  'classic-to-cloudhsm',
+  'classic-to-kms',
+  'cloudhsm-to-kms',
+  'hsm-to-hsm',
+  'yubihsm-to-kms',
+] satisfies readonly ShippedName[];
 
 /** A terminal lists only these playbooks, and the series. */
 export const USUAL: readonly string[] = [
-  ...LISTED_FIRST,
-  'to-hsm',
-  'to-kms',
+  ...MAIN_MOVES,
   'to-vault',
   'hsm-to-cloud-package',
   'replace-keys',
@@ -109,8 +116,8 @@ export function routesBetween(source: DeviceSettings, target: DeviceSettings): t
 }
 
 /**
- * The `stepsDigest` of each playbook that `init` has written, in every release up to this one. Such a copy has no wish
- * of the operator in it, so it must not hold back the playbook of today. Never remove a digest.
+ * The `stepsDigest` of each playbook that earlier versions of `init` have copied. Such a copy has no wish of the
+ * operator in it, so it must not hold back the playbook of today. The list is complete: never add or remove a digest.
  */
 export const STARTER_COPIES: Readonly<Record<string, readonly string[]>> = {
   'classic-to-cloudhsm': [

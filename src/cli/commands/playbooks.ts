@@ -3,8 +3,11 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
+import { usualMigration } from '../../operations/project/find-project.ts';
 import { packagedPlaybook } from '../../operations/project/package-files.ts';
 import { type ListedPlaybook, playbooksByJob, usualPlaybooks } from '../../operations/project/playbook-jobs.ts';
+import { EXAMPLES, MAIN_MOVES, ROUTES } from '../../playbook/shipped.ts';
+import { quoted } from '../../primitives/encoding/shell-word.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
@@ -19,8 +22,7 @@ export async function playbooks(
   options: CommonOptions & { readonly all: boolean },
 ): Promise<number> {
   const screen = createScreen(io, requested === undefined ? '' : options.carried);
-  // Scripts get the order in which a survey tries the routes.
-  const all = options.json ? playbooksByJob([]) : playbooksByJob();
+  const all = playbooksByJob();
   if (requested !== undefined) {
     await showPlaybook(screen, namedIn(all, requested), options);
     return 0;
@@ -30,15 +32,23 @@ export async function playbooks(
     return 0;
   }
   const isShort = screen.width !== null && !options.all;
-  const lines = [...groupBy(isShort ? usualPlaybooks(all) : all, ({ job }) => job)].flatMap(([job, group]) =>
+  const examples = all.filter(({ name }) => EXAMPLES.includes(name));
+  const others = all.filter((playbook) => !examples.includes(playbook));
+  const linesOf = (heading: string, group: readonly ListedPlaybook[]): readonly string[] =>
     definitionLines(
       screen,
-      capitalised(job),
+      heading,
       group.map(({ name, title }) => [name, title]),
-    ),
-  );
-  await resultLines(screen, [...lines.slice(1), '']);
-  if (isShort) await screen.next('playbooks --all', `list all ${all.length} playbooks`);
+    );
+  const jobs = [...groupBy(isShort ? usualPlaybooks(others) : others, ({ job }) => job)];
+  const main = MAIN_MOVES.join(' or ');
+  await screen.result(`Most people need only ${main}. keyferry migrate chooses its playbooks by itself.`);
+  await resultLines(screen, [
+    ...jobs.flatMap(([job, group]) => linesOf(capitalised(job), group)),
+    ...linesOf('Examples for one pair of products', isShort ? [] : examples),
+    '',
+  ]);
+  if (isShort) await screen.next('playbooks --all', `list all ${all.length} playbooks, with the examples`);
   await screen.next(`playbooks ${all[0]?.name}`, 'see a playbook with its YAML');
   return 0;
 }
@@ -57,7 +67,8 @@ function namedIn(all: readonly ListedPlaybook[], requested: string): ListedPlayb
 }
 
 /** A file or a pipe gets only the YAML, so that people can begin their own playbook with it. */
-async function showPlaybook(screen: Screen, playbook: ListedPlaybook, { json, devices }: CommonOptions): Promise<void> {
+async function showPlaybook(screen: Screen, playbook: ListedPlaybook, options: CommonOptions): Promise<void> {
+  const { json, devices } = options;
   const { name, title } = playbook;
   const file = fileURLToPath(packagedPlaybook(`${name}.yaml`));
   const yaml = await readFile(file, 'utf8');
@@ -68,5 +79,14 @@ async function showPlaybook(screen: Screen, playbook: ListedPlaybook, { json, de
   await screen.result(`\n${screen.styles.bold(name)}: ${title}\nFile: ${file}`);
   await screen.next(`graph ${name}`, 'see its steps in short');
   if (!existsSync(devices)) await screen.next('init', 'describe your devices, or get simulated ones');
-  await screen.next(`run ${name} --dry-run`, 'see what it would do');
+  await screen.next(`run ${name}${roleOptions(name, options)} --dry-run`, 'see what it would do');
+}
+
+/** A general playbook calls its devices `source` and `target`, but this folder's migration may have other names. */
+function roleOptions(playbook: string, options: CommonOptions): string {
+  const migration = usualMigration({ ...options, folder: options.folder ?? '.' });
+  if (migration === undefined || !ROUTES.some(({ name, isGeneral }) => name === playbook && isGeneral)) return '';
+  return Object.entries({ source: migration.from, target: migration.to })
+    .map(([role, device]) => (role === device ? '' : ` --device ${quoted(`${role}=${device}`)}`))
+    .join('');
 }
