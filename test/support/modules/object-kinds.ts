@@ -3,7 +3,14 @@
  * it without keyferry's code, and signatures of private keys are checked by `openssl`.
  */
 import { execFileSync } from 'node:child_process';
-import { createHash, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
+import {
+  createHash,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  type KeyObject,
+  randomBytes,
+} from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '../runner/temporary-folder.ts';
@@ -52,9 +59,12 @@ export function aPair(
   options: Partial<Pick<PairKind, 'hasPublicObject'>> & { certificates?: number } = {},
 ): PairKind {
   const { hasPublicObject = true, certificates = 0 } = options;
-  const keys = type.startsWith('rsa-')
+  const generated = type.startsWith('rsa-')
     ? generateKeyPairSync('rsa', { modulusLength: Number(type.slice(4)) })
     : generateKeyPairSync('ec', { namedCurve: type });
+  // Node.js 20 can hang while it exports a generated key as JWK, but not with one that it has read.
+  const privateKey = createPrivateKey(generated.privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  const keys = { privateKey, publicKey: createPublicKey(privateKey) };
   const made = Array.from({ length: certificates }, () => selfSigned(keys.privateKey, label));
   return { kind: 'pair', label, id: randomBytes(8), ...keys, certificates: made, hasPublicObject };
 }

@@ -9,6 +9,7 @@ import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from '../module/attribut
 import { CKA } from '../module/constants.ts';
 import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { firstAnswer } from '../module/optional-calls.ts';
+import { Turns } from '../module/turns.ts';
 import type { Token } from '../token.ts';
 import { scopedState } from '../token-cache.ts';
 import type { KeyFacts } from './key-facts.ts';
@@ -75,11 +76,15 @@ interface NumberList {
   readonly entries: Map<string, (readonly [string, Handle])[]>;
 }
 
+const turnsOf = scopedState(() => new Turns<symbol>());
 const LISTS = new WeakMap<Token, Map<string, NumberList>>();
 
-/** Finds keys in a list of all numbers. After the first call, only the keys that were added since are read. */
-async function listedWith(token: Token, keyClass: HalfClass, { type, value }: KeyNumber): Promise<readonly Handle[]> {
-  await token.ensureIndexed();
+/** Finds keys in a list of all numbers. Calls take turns, because each would otherwise read all keys for that list. */
+export const listedWith = (token: Token, keyClass: HalfClass, number: KeyNumber): Promise<readonly Handle[]> =>
+  token.ensureIndexed().then(() => turnsOf(token).take(Symbol('alone'), () => lookUp(token, keyClass, number)));
+
+/** After the first call, only the keys that were added since are read. */
+async function lookUp(token: Token, keyClass: HalfClass, { type, value }: KeyNumber): Promise<readonly Handle[]> {
   const lists = LISTS.get(token) ?? new Map<string, NumberList>();
   LISTS.set(token, lists);
   const kind = kindOf(keyClass, type);

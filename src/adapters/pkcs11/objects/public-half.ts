@@ -20,11 +20,12 @@ import type { Attribute, Handle } from '../module/cryptoki.ts';
 import { signRandomData } from '../operations/signature.ts';
 import { ownEd25519 } from '../probes/curve-probe.ts';
 import type { Token } from '../token.ts';
+import { scopedState } from '../token-cache.ts';
 import { certificatesWithId, spkiOfCertificate } from './certificates.ts';
 import type { KeyFacts, PublicNumbers } from './key-facts.ts';
-import { findByNumber, type KeyNumber } from './number-search.ts';
+import { findByNumber, type KeyNumber, listedWith } from './number-search.ts';
 import { nameOf, type ObjectIndex, parseName } from './object-index.ts';
-import { sharesItsId } from './shared-ids.ts';
+import { entriesWithId, sharesItsId } from './shared-ids.ts';
 
 type SpkiResult =
   /** `isHint`: another object shows this public key, and only the id links it to the private key. */
@@ -192,7 +193,11 @@ async function pointsWithId(token: Token, id: string, curve: NamedCurve): Promis
 }
 
 /** Returns the public key objects that hold this key (SPKI, DER), whatever their names are. Throws CryptokiError. */
-export async function publicObjectsOf(token: Token, spki: Uint8Array): Promise<readonly Handle[]> {
+export async function publicObjectsOf(
+  token: Token,
+  spki: Uint8Array,
+  byNumber = findByNumber,
+): Promise<readonly Handle[]> {
   const ec = ecFromSpki(spki);
   // Some devices store the point without the OCTET STRING around it.
   const searches: readonly KeyNumber[] =
@@ -200,7 +205,7 @@ export async function publicObjectsOf(token: Token, spki: Uint8Array): Promise<r
       ? [{ type: CKA.MODULUS, value: rsaFromSpki(spki).modulus }]
       : [ec.point, barePoint(ec.curve, ec.point) ?? ec.point].map((value) => ({ type: CKA.EC_POINT, value }));
   for (const search of searches) {
-    const handles = await findByNumber(token, 'public', search);
+    const handles = await byNumber(token, 'public', search);
     if (handles.length > 0) return handles;
   }
   return [];
@@ -223,11 +228,21 @@ export async function publicHalfOf(token: Token, key: KeyFacts, spki: Uint8Array
 }
 
 /**
+ * Later lookups use the index, because a device may need as long for one search as for a list of all its keys. After a
+ * retirement, it can have thousands of public keys and certificates without a private key.
+ */
+const MAX_SEARCHES = 16;
+const lookupsOf = scopedState(() => ({ count: 0 }));
+
+/**
  * Finds the private key that belongs to a public key (SPKI, DER), whatever the names of both are. Most devices show the
  * point of an EC key only in its public object. So the keys with the id of that object are tried first, then those
  * without a public object. Returns null if there is none. Throws CryptokiError.
  */
 export async function privateKeyOf(token: Token, spki: Uint8Array): Promise<KeyFacts | null> {
+  const lookups = lookupsOf(token.login);
+  lookups.count += 1;
+  const [byNumber, byId] = lookups.count > MAX_SEARCHES ? [listedWith, listedWithId] : [findByNumber, findById];
   const ec = ecFromSpki(spki);
   if (ec === null && !isRsa(spki)) return null;
   const tried = new Set<Handle>();
@@ -241,16 +256,24 @@ export async function privateKeyOf(token: Token, spki: Uint8Array): Promise<KeyF
     return null;
   };
   if (ec === null)
-    return await ownerAmong(
-      await findByNumber(token, 'private', { type: CKA.MODULUS, value: rsaFromSpki(spki).modulus }),
-    );
-  for (const half of await publicObjectsOf(token, spki)) {
+    return await ownerAmong(await byNumber(token, 'private', { type: CKA.MODULUS, value: rsaFromSpki(spki).modulus }));
+  for (const half of await publicObjectsOf(token, spki, byNumber)) {
     const { id } = await token.nameAt(half, 'public');
-    const owner = await ownerAmong(await token.find('private', [{ type: CKA.ID, value: bytesOf(id) }]));
+    const owner = await ownerAmong(await byId(token, id));
     if (owner !== null) return owner;
   }
   await token.ensureIndexed();
   return await ownerAmong(token.index.derived(withoutPublicObject));
+}
+
+const findById = (token: Token, id: string): Promise<readonly Handle[]> =>
+  token.find('private', [{ type: CKA.ID, value: bytesOf(id) }]);
+
+async function listedWithId(token: Token, id: string): Promise<readonly Handle[]> {
+  // The list by id leaves out the keys without one.
+  if (id === '') return await findById(token, id);
+  const entries = await entriesWithId(token, id);
+  return entries.flatMap(([name, handle]) => (token.index.handles(name).includes(handle) ? handle : []));
 }
 
 /** Returns the private keys whose id no public key has. */
