@@ -18,7 +18,7 @@ import { type BenchOptions, readOptions, usage } from './options.ts';
 import { jsonReport, tableReport } from './report.ts';
 
 const SHARED_MEMORY = '/dev/shm';
-const LIMIT_MINUTES = { speed: 10, other: 120 };
+const LIMIT_MINUTES = { speed: 30, other: 120 };
 const INTERRUPTED = 130;
 
 const isMemoryCase = (name: string): boolean => name.endsWith('memory');

@@ -80,8 +80,6 @@ export function addCommonOptions(program: Command): void {
     .option(
       '-m, --migration <FILE>',
       'the file of the migration, beside which keyferry expects the state directory (default: migration.yaml)',
-      // A suggested command can name another migration, and the options that it repeats come after that name.
-      (file: string, earlier: string | undefined) => earlier ?? file,
     )
     .option('-d, --devices <FILE>', 'the devices file', 'devices.yaml')
     .option(

@@ -3,6 +3,7 @@
  * that know nothing of the command line, so the options are added here, just before a text is printed.
  */
 
+import { withCarriedOptions } from '../../primitives/encoding/shell-word.ts';
 import { escapeControls } from './display-width.ts';
 import type { Io } from './io.ts';
 
@@ -33,5 +34,5 @@ export function withOptions(text: string, io: Pick<Io, 'env' | 'carried'>): stri
   const [name, options] = [commandName(io), escapeControls(io.carried ?? '')];
   if (name === 'keyferry' && options === '') return text;
   const added = text.startsWith('{"') ? JSON.stringify(options).slice(1, -1) : options;
-  return text.replaceAll(PRINTED, (_, command: string) => `${name} ${command}${added}`);
+  return text.replaceAll(PRINTED, (_, command: string) => `${name} ${withCarriedOptions(command, added)}`);
 }

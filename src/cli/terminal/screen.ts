@@ -1,5 +1,6 @@
 /** The output that views write to: results go to stdout, messages to stderr. */
 
+import { withCarriedOptions } from '../../primitives/encoding/shell-word.ts';
 import { escapeControls, laidOut } from './display-width.ts';
 import type { Io } from './io.ts';
 import { commandName, withOptions } from './printed-commands.ts';
@@ -39,9 +40,11 @@ const BLOCK = 16_384;
 export function createScreen(io: Io, carried = io.carried ?? ''): Screen {
   return {
     next(command, purpose) {
-      const options = `${/^(resume|retry)\b/.test(command) ? (io.secretInputs ?? '') : ''}${carried}`;
+      const inputs = /^(resume|retry)\b/.test(command) ? (io.secretInputs ?? '') : '';
       const start = io.stdout.styles.cyan(purpose === undefined ? 'Next:' : `To ${purpose}:`);
-      return io.stdout.write(`  ${start} ${commandName(io)} ${command}${escapeControls(options)}\n`);
+      return io.stdout.write(
+        `  ${start} ${commandName(io)} ${withCarriedOptions(command + escapeControls(inputs), escapeControls(carried))}\n`,
+      );
     },
     result: (text) => io.stdout.write(`${laidOut(withOptions(text, io), io.stdout.columns())}\n`),
     json: (value) => io.stdout.write(`${JSON.stringify(value)}\n`),

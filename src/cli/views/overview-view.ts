@@ -12,6 +12,7 @@ import { PLACES } from '../../operations/status/places.ts';
 import { nextArguments } from '../../operations/status/standing.ts';
 import { needsPeople } from '../../operations/status/tasks.ts';
 import { count, quantity } from '../../primitives/encoding/quantities.ts';
+import { withCarriedOptions } from '../../primitives/encoding/shell-word.ts';
 import { escapeControls, folded } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
@@ -97,7 +98,7 @@ async function showConcern(
     ...(keys.length === 0 ? [] : folded(styles.dim(labels), width)),
     ...(command === null || command === next
       ? []
-      : [`    ${styles.cyan('keyferry')} ${escapeControls(command + carried)}`]),
+      : [`    ${styles.cyan('keyferry')} ${escapeControls(withCarriedOptions(command, carried))}`]),
   ]);
 }
 

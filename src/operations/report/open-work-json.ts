@@ -1,5 +1,7 @@
 /** Renders the open work of a migration for documents. Screens and pages print the same documents. */
+
 import type { Addition } from '../../playbook/migration-edit.ts';
+import { withCarriedOptions } from '../../primitives/encoding/shell-word.ts';
 import type { FollowedMigration } from '../status/followed-migration.ts';
 import { blockOf } from '../status/remedies.ts';
 import { BRIEF, wordsOf } from '../status/task-words.ts';
@@ -58,7 +60,10 @@ export function withCarried<Document extends OpenWorkDocument & Pick<MigrationDo
   const { openWork, next } = document;
   return {
     ...document,
-    openWork: openWork?.map((task) => ({ ...task, command: task.command && task.command + carried })),
-    next: next && next + carried,
+    openWork: openWork?.map((task) => ({
+      ...task,
+      command: task.command && withCarriedOptions(task.command, carried),
+    })),
+    next: next && withCarriedOptions(next, carried),
   };
 }

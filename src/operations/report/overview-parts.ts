@@ -1,6 +1,7 @@
 /** The parts of HTML pages that show an overview, and its rows. All pages that people sign use them. */
 
 import type { AssessedKey, Place } from '../../gate/assessment/assessed-key.ts';
+import { withCarriedOptions } from '../../primitives/encoding/shell-word.ts';
 import { locatorDigest, locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { readReason } from '../../records/plans/causes.ts';
 import { decisionInWords } from '../../records/plans/decision.ts';
@@ -110,7 +111,7 @@ export function overviewJson(
 ): object {
   const { total, counts, sentence, knowledge, concerns, next, runs, waitingTimeEnds } = overview;
   const full = (command: string | null): string | null =>
-    command === null ? null : `keyferry ${command}${options.carried}`;
+    command === null ? null : `keyferry ${withCarriedOptions(command, options.carried)}`;
   const rows = options.items ? [...placeRows(overview)] : [];
   const decisionsAt = (at: number): readonly Decision[] | undefined => {
     const { keys, objects } = overview.places;

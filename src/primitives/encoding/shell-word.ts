@@ -4,3 +4,7 @@ export const quoted = (word: string): string =>
 
 /** A program would take a path that begins with a hyphen for an option. */
 export const quotedPath = (path: string): string => quoted(path.startsWith('-') ? `./${path}` : path);
+
+/** Adds the options that a suggested command repeats. One that names a migration of its own gets no second one. */
+export const withCarriedOptions = (command: string, carried: string): string =>
+  command + (/ -m \S/.test(command) ? carried.replace(/^ -m (?:'[^']*'|\\'|[^\s'])+/, '') : carried);

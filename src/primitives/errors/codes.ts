@@ -103,7 +103,7 @@ export const ERROR_CODES = {
       "Check the device's policy for the attribute that the message names.",
     ],
     'mechanism-invalid': ['The device does not know the mechanism or its parameters.', 'Choose another mechanism.'],
-    'argument-invalid': ['An argument of a step is not valid.', 'Correct the playbook.'],
+    'argument-invalid': ['An argument of a step is not valid.', 'Correct the input or the playbook that gives it.'],
     'needs-attention': [
       'keyferry cannot find out whether a call has changed the device, so a person must look.',
       'Check the objects that the message names. Then follow the message, or run: keyferry retry RUN',
