@@ -4,7 +4,10 @@ import { CK, type Handle, KEY, MECHANISM, PlainModule } from '../test/support/mo
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 
 export const BENCH_PIN = 'bench-pin';
-/** With `stray`, each EC pair has the certificate of another key, for which keyferry searches the token. With `mixed`, ten keys are six AES keys, an HMAC key, two EC pairs and an RSA pair. */
+/**
+ * With `stray`, each EC pair has the certificate of another key, for which keyferry searches the token. With `mixed`,
+ * ten keys are six AES keys, an HMAC key, two EC pairs and an RSA pair.
+ */
 export type KeyKind = 'aes' | 'ec-pair' | 'stray' | 'mixed';
 
 /**

@@ -5,9 +5,9 @@
 
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf } from '../device/conventions.ts';
-import { plainLabel } from '../playbook/plain-label.ts';
 import { applicationName } from '../primitives/keys/application-name.ts';
 import { type KeyRecord, type Locator, labelHex, locatorName, type NewName } from '../primitives/keys/key-record.ts';
+import { plainLabel } from '../primitives/keys/plain-label.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
 import { type NamedObject, namedKey } from '../records/plans/key-list.ts';
 import type { GateContext } from './context.ts';

@@ -2,9 +2,9 @@
 
 import { hashOfSource } from '../primitives/keys/hmac-hash.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../primitives/keys/key-record.ts';
+import { keyFileName, plainLabel } from '../primitives/keys/plain-label.ts';
 import { hasFixedUses } from '../primitives/keys/working-key.ts';
 import type { KeyScope } from './model.ts';
-import { keyFileName, plainLabel } from './plain-label.ts';
 
 /** The decisions of the plan about a key. */
 export interface PlannedKey {

@@ -1,8 +1,8 @@
 /** Gives the prepared keys of a key service the labels of their old keys, because they have no tag with a label. */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { conventionsOf } from '../../device/conventions.ts';
-import { plainLabel } from '../../playbook/plain-label.ts';
 import { type KeyRecord, labelHex, labelText } from '../../primitives/keys/key-record.ts';
+import { plainLabel } from '../../primitives/keys/plain-label.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { isPreparedKey } from '../../records/ledger/prepared-keys.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { fileName, plainLabel } from '../../../src/playbook/plain-label.ts';
+import { fileName, plainLabel } from '../../../../src/primitives/keys/plain-label.ts';
 
 it.each([
   ['payments-1', 'payments-1'],
