@@ -142,10 +142,11 @@ describe('a migration under a weak mechanism', () => {
     onSource('--keygen', '--key-type', 'AES:32', '--label', 'pay', '--id', '01', '--sensitive', '--extractable');
     writeFileSync(join(cwd, 'migration.yaml'), 'keyferry: 1\nmigration: job\nfrom: frankfurt\nto: dublin\n');
     const blocked = await keyferry('migrate', '--dry-run');
-    const shown = /^Blocked: .*/m.exec(
-      readFileSync(join(import.meta.dirname, '../../docs/2-move/mechanisms.md'), 'utf8'),
-    )?.[0];
-    expect(blocked.stdout).toContain(shown?.replace('source', 'frankfurt').replace('target', 'dublin'));
+    expect(blocked.stdout).toContain(
+      'Blocked: 1 key (pay): the best route for this key is RSA-OAEP, but frankfurt cannot wrap and dublin cannot unwrap with it; ' +
+        'rsa-pkcs1 works, but RSA PKCS#1 v1.5 is open to padding oracles while the wrapping pair exists; ' +
+        'to accept that, set the input allow_weak=rsa-pkcs1',
+    );
     expect(blocked.code).toBe(3);
     const cost = 'RSA PKCS#1 v1.5 is open to padding oracles';
     const moved = await keyferry('migrate', '--yes', '-i', 'allow_weak=rsa-pkcs1');

@@ -35,7 +35,7 @@ test('runs that start together from one state directory move each key once', asy
   const results = await Promise.all(['home', 'home', 'home'].map((home) => start(home).result));
   // A process that starts after the first run has ended finds nothing to do. The others are refused.
   const ended = results.filter(({ code }) => code === 0);
-  expect(results.filter(({ code }) => code === 6)).toHaveLength(3 - ended.length);
+  expect(results.filter(({ code }) => code !== 0 && code !== 6)).toEqual([]);
   const moved = ended.map((result) => (lastJson(result).summary as { migrated: number }).migrated);
   expect(moved.toSorted().at(-1)).toBe(COUNT);
   expect(copies('one-')).toEqual(Array(COUNT).fill(1));

@@ -172,7 +172,9 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a decision covers an object whose content has changed',
-    replacements: [atStartOf('records/ledger/decisions.js', 'async #covers(spellings, contentsWith)', 'return true;')],
+    replacements: [
+      atStartOf('records/ledger/leave-bindings.js', 'async #covers(spellings, contentsWith)', 'return true;'),
+    ],
     sequence: { theme: 'lists', victim: 'aes', start: 4, steps: ['change secret', 'check'] },
     violation: /^false-clearance: payments-\w+ is only on the old device/,
   },
