@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 export interface BenchOptions {
   readonly isJson: boolean;
   readonly isQuick: boolean;
-  /** Overrides the number of keys in the cases rsa-oaep-simulators and the cases for memory. */
+  /** Overrides the number of keys in the cases that `usage` names. */
   readonly keys: number | null;
   /** The path of the command of an earlier release, which five-keys compares with. */
   readonly baseline: string | null;
@@ -19,9 +19,9 @@ export const usage = (
 
   --json          one line of JSON on stdout
   --quick         small counts, for CI: says that everything works, not how fast it is
-  --keys N        keys of rsa-oaep-simulators (default 4000), of migrate and data-keys (2000) and of the cases for memory (100000)
+  --keys N        keys of rsa-oaep-simulators (default 4000), of migrate and data-keys (2000), of whole-job (5000) and of the cases for memory (100000)
   --baseline DIR  a built checkout of 0.6.0, which five-keys compares with
-  --only CASE     only this case (repeatable); kms-quota and the cases for memory and for calls run only like this
+  --only CASE     only this case (repeatable); kms-quota, whole-job and the cases for memory and for calls run only like this
 
 The cases:
 ${cases.map((name) => `  ${name}\n`).join('')}`;

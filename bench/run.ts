@@ -18,12 +18,13 @@ import { type BenchOptions, readOptions, usage } from './options.ts';
 import { jsonReport, tableReport } from './report.ts';
 
 const SHARED_MEMORY = '/dev/shm';
-const LIMIT_MINUTES = { speed: 30, other: 120 };
+const LIMIT_MINUTES = { speed: 10, other: 120 };
 const INTERRUPTED = 130;
 
 const isMemoryCase = (name: string): boolean => name.endsWith('memory');
-/** The other cases need no idle cores, and run only with `--only`. */
-const isSpeedCase = (name: string): boolean => !isMemoryCase(name) && !name.includes('calls') && name !== 'kms-quota';
+/** The other cases need no idle cores or take very long, and run only with `--only`. */
+const isSpeedCase = (name: string): boolean =>
+  !isMemoryCase(name) && !name.includes('calls') && !['kms-quota', 'whole-job'].includes(name);
 const progress = (text: string): void => void process.stderr.write(`${text}\n`);
 
 const interruption = new AbortController();

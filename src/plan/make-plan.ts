@@ -40,12 +40,17 @@ export async function makeSurveyPlan(options: Omit<MakePlanOptions, 'isSurvey' |
  * everything that the previews need to know about the source keys. So each key is read only once.
  */
 async function previewItems({ options, context, trials }: Planning): Promise<PlannedItems> {
-  const pairs = options.expectsMoves === true ? trials.generateAhead(context) : undefined;
+  let pairs: Promise<void> | undefined;
   let ahead: Promise<void> | undefined;
   let planned: PlannedItems;
   try {
-    planned = await planItems(context, options.onProgress, options.keyList, options, () => {
-      ahead = previewAhead(context);
+    planned = await planItems(context, options.onProgress, options.keyList, options, {
+      onExportable() {
+        if (options.expectsMoves === true) pairs ??= trials.generateAhead(context);
+      },
+      onListed() {
+        ahead = previewAhead(context);
+      },
     });
   } finally {
     await pairs;

@@ -71,12 +71,19 @@ export interface JudgedCertificate {
   readonly oldKey?: string;
 }
 
+/** Lets the caller begin work that needs no item while the items are still being read. */
+interface Moments {
+  /** The source has shown an exportable key. It can be called more than once. */
+  readonly onExportable?: (() => void) | undefined;
+  readonly onListed?: () => void;
+}
+
 export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
   { pin, hold, certificates }: Limits = {},
-  onListed?: () => void,
+  { onExportable, onListed }: Moments = {},
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
   const { over } = playbook;
@@ -88,7 +95,7 @@ export async function planItems(
   const onFound = (count: number): void => onProgress(count, null);
   const { candidates, ...found } =
     over.kind === 'keys'
-      ? await keyCandidates(context, over, onFound, { list, pin })
+      ? await keyCandidates(context, over, onFound, { list, pin, onExportable })
       : await fileCandidates(context, over, onFound, list, certificates);
   onListed?.();
   const items: PlanItem[] = [];
@@ -202,7 +209,7 @@ async function keyCandidates(
   context: PreviewContext,
   over: OverKeys,
   onProgress: (count: number) => void,
-  { list, pin }: { readonly list: KeyList | undefined; readonly pin: Pin | undefined },
+  { list, pin, onExportable }: Moments & { readonly list: KeyList | undefined; readonly pin: Pin | undefined },
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
@@ -212,6 +219,7 @@ async function keyCandidates(
     inputs,
     salt,
     onProgress,
+    onExportable,
     pin,
     ledger: context.gate?.ledger,
   });

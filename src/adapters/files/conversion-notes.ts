@@ -21,8 +21,9 @@ export async function conversionNotes(manifest: string, files: readonly SourceFi
     const names = concerned.map(({ name }) => name);
     if (names.length > 0) notes.push(`${quantity(names.length, 'file')} (${firstNames(names, 3)}): ${text}`);
   };
+  const messages = new Set(open.filter(isCms));
   add(
-    open.filter(isUnconfirmable),
+    open.filter((file) => isUnconfirmable(file, messages.has(file))),
     'nothing will confirm the conversion, so the old keys will stay until the column sha256 is filled in, or until you accept the results',
   );
   const unclear = open.filter(hasUnclearAlphabet);
@@ -32,7 +33,7 @@ export async function conversionNotes(manifest: string, files: readonly SourceFi
       'no row shows whether the text is base64 or base64url, so keyferry assumes base64. The column "encoding" can say otherwise',
     );
   add(
-    open.filter(isCms),
+    [...messages],
     'the CMS recipient becomes the certificate of the successor. If the successor gets no certificate, the recipient stays',
   );
   add(
@@ -47,10 +48,10 @@ export async function conversionNotes(manifest: string, files: readonly SourceFi
   return notes;
 }
 
-function isUnconfirmable(file: SourceFile): boolean {
+function isUnconfirmable(file: SourceFile, isMessage: boolean): boolean {
   const { sha256, algorithm = '' } = file.row?.values ?? {};
   if (sha256 !== undefined) return false;
-  return (isCms(file) ? cmsAlgorithms(file.path, undefined) : [algorithm]).some(lacksIntegrityCheck);
+  return (isMessage ? cmsAlgorithms(file.path, undefined) : [algorithm]).some(lacksIntegrityCheck);
 }
 
 function hasUnclearAlphabet({ path, row }: SourceFile): boolean {

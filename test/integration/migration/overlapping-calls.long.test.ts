@@ -64,6 +64,21 @@ test('verify, check, migrate, a retirement and a rollback ask the devices about 
   await overlapping('rollback', String(moved.run), '--yes');
 });
 
+test.each([
+  [0, true],
+  [1, false],
+])('with the share %i of non-exportable keys, a plan generates a wrapping pair: %s', async (share, hasPair) => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const fixture = new PlaybookFixture();
+  const device = (state: string) => ({ adapter: 'pkcs11', driver: 'simulated', state });
+  fixture.write(fixture.devices, JSON.stringify({ devices: { source: device('source'), target: device('target') } }));
+  fixture.write('migration.yaml', 'keyferry: 1\nmigration: all\nfrom: source\nto: target\n');
+  await fixture.json('simulator', 'fill', 'source', '--count', '2', '--nonextractable-share', String(share));
+  const trialPair = vi.spyOn(Pkcs11Device.prototype, 'trialPair');
+  await fixture.json('migrate', '--dry-run');
+  expect(trialPair.mock.calls.length > 0).toBe(hasPair);
+});
+
 /**
  * Holds back all work in the sessions of all tokens until the next turn of the event loop. Work that overlaps begins in
  * the same turn, so the number of turns is the length of the chain of calls that wait for each other.
