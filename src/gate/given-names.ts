@@ -81,7 +81,8 @@ export async function rivalOfGivenName(context: GateContext, old: OldKey, key: N
     for (const name of new Set(givenNames(context, old, key, part))) {
       if (name === '' || name === key.locator[part]) continue;
       for (const found of await key.on.withPart(part, { ...key.locator, [part]: name }))
-        if (await isStranger(context, old, key, { found, part })) return { by: `given-${part}`, key: found };
+        if (await isStranger(context, old, key, { found, part }))
+          return { by: `given-${part}`, key: found, own: key.locator };
     }
   return null;
 }

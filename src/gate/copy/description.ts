@@ -147,8 +147,8 @@ export interface Name {
 export type Rival =
   | { readonly by: 'label-and-id' }
   | { readonly by: 'label' | 'public-label'; readonly id: string }
-  /** The new key no longer has the name that applications were given, and `key` has it. */
-  | { readonly by: 'given-label' | 'given-id'; readonly key: Locator }
+  /** The new key no longer has the name that applications were given, and `key` has it. `own` is its present name. */
+  | { readonly by: 'given-label' | 'given-id'; readonly key: Locator; readonly own: Locator }
   /** usual-alias: no run has recorded an alias, the new key has none, and a migration would give it this one. */
   | { readonly by: 'alias' | 'usual-alias'; readonly alias: string; readonly id: string; readonly ownId: string };
 

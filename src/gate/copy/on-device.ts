@@ -196,7 +196,7 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     const other = (await publicKeysByLabel(this.#on, options.salt))
       .get(label)
       ?.find((key) => key.fingerprint?.value !== own);
-    return label === '' || other === undefined ? null : { by: 'given-label', key: other };
+    return label === '' || other === undefined ? null : { by: 'given-label', key: other, own: this.record.locator };
   }
 
   /**

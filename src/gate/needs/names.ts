@@ -99,7 +99,7 @@ function takenName(copy: CopyDescription, rival: Exclude<Rival, { by: 'label-and
       'taken-name',
       `the ${part} that its applications were given finds another ${noun} ${copy.place}, ${inWords(rival.key)}; ` +
         `give that ${part} back to the right ${noun} with the tool of the device, ` +
-        `or write its present one under new-${part} in the list of keys if the applications have changed to it`,
+        `or if the applications have changed to ${inWords(rival.own)}, write that ${part} under new-${part} in the list of keys`,
     );
   }
   const [noun, label] =

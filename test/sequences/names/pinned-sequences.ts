@@ -114,6 +114,16 @@ export const IN_CI: readonly Pinned[] = [
 ];
 
 export const ONLY_IN_SOAK: readonly Pinned[] = [
+  {
+    ...pin(
+      'a successor with a second name is rotated',
+      'successors',
+      3,
+      'second-name target fixed-aes',
+      'rotate target fixed-aes',
+    ),
+    habit: 'new-label',
+  },
   pin('a foreign key has the label of a copy', 'copies', 0, 'foreign-label target aes'),
   pin('a foreign public key has the label of the public key of a copy', 'copies', 0, 'foreign-public-label target ec'),
   pin('the public key of a replaced pair has a label of its own', 'successors', 0),

@@ -277,12 +277,13 @@ function clearDoubt({ world, habit, old, line }: Complaint): string | null {
 }
 
 /** Gives the name back to the copy or successor, or changes the applications to its present one. */
-function settleGivenName({ world, habit, old }: Complaint, [, part]: RegExpExecArray): string | null {
+function settleGivenName({ world, habit, old, line }: Complaint, [, part]: RegExpExecArray): string | null {
   const { givenName } = old;
   const keys = world.onTarget(old);
   const isOfOther = (key: NamedKey): boolean =>
     world.oldKeys.some((other) => other !== old && other.givenName && isSameName(key, other.givenName));
-  const own = keys.find((key) => !isOfOther(key));
+  const free = keys.filter((key) => !isOfOther(key));
+  const own = free.find(({ label, id }) => line.includes(`changed to "${label}" (id ${id})`)) ?? free[0];
   if (own === undefined) return null;
   if (habit !== 'rename' || givenName === undefined) {
     old.keepsPublicLabel ||= !world.rowOf(old)?.newLabel;
