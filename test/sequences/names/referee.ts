@@ -135,13 +135,14 @@ export class NameReferee {
     // A paused run keeps the keys that it has created for itself.
     if (!key.label.includes(PREFIX) && key.aliases === undefined) return;
     if (world.facts.oldKeys.some(({ material }) => material === key.material)) return;
-    const owner = world.oldKeys.find((old) => {
+    const replaced = world.oldKeys.filter((old) => !KEYS[old.kind].isExportable);
+    const asks = (row: ReturnType<World['rowOf']>): boolean => row?.newLabel === key.label && row.newId === key.id;
+    const owner =
+      replaced.find((old) => isSameName(old.name, key) || asks(world.rowOf(old))) ??
       // After a rotation, the row of one key has the label of another.
-      const rows = [...(world.facts.rows?.values() ?? [])].filter(({ label }) => label === old.name.label);
-      const names = [world.rowOf(old), ...rows].map((row) => ({ label: row?.newLabel, id: row?.newId }));
-      const isNamed = [old.name, ...names].some(({ label, id }) => key.label === label && key.id === id);
-      return isNamed && !KEYS[old.kind].isExportable;
-    });
+      replaced.find((old) =>
+        [...(world.facts.rows?.values() ?? [])].some((row) => row.label === old.name.label && asks(row)),
+      );
     this.require('doubled-key', owner === undefined ? [`No old key has asked for ${key.label} (id ${key.id}).`] : []);
     if (owner === undefined) return;
     // Only the state directory ties a successor to its old key once their names differ.
