@@ -56,10 +56,7 @@ function tiedIds({ source, target }: TwinSearch, ledger: Ledger | undefined): Re
 async function groupsOf(search: TwinSearch, { gate }: PreviewContext): Promise<readonly Group[]> {
   const { source, target, kind } = search;
   const tagged = (await target.device.origins?.(kind, source.description.serial)) ?? [];
-  // A plan finds a renamed pair by its public key.
-  const isNeeded = ({ isOfSameDevice, fingerprint }: Twin): boolean =>
-    !isOfSameDevice || fingerprint.method !== 'public-key';
-  const candidates = [...tagged.filter(isNeeded), ...recordedTwins(search, gate?.ledger)];
+  const candidates = [...tagged, ...recordedTwins(search, gate?.ledger)];
   const tied = tiedIds(search, candidates.length === 0 ? undefined : gate?.ledger);
   const twins: readonly Twin[] = candidates.filter(({ id }) => !tied.has(id));
   const groups = groupBy(twins, ({ salt, fingerprint }) => `${salt} ${fingerprint.method}`);

@@ -95,6 +95,14 @@ export const IN_CI: readonly Pinned[] = [
     hasTwoComputers: true,
   },
   pin('an alias is taken after the loss of the state', 'kms', 1, 'foreign-label target ec', 'revert'),
+  pin(
+    'a pair in KMS gives its label away after the loss of the state',
+    'kms',
+    1,
+    'revert',
+    'swap source ec',
+    'relabel source ec',
+  ),
   pin('an AES key in KMS is relabelled after the loss of the state', 'kms', 1, 'revert', 'relabel source aes'),
   pin(
     'a key of a restored YubiHSM gets a second name',
