@@ -54,8 +54,15 @@ async function ofCheckedKeys(
   const moved = suspects.filter((_, at) => hasKeptName[at] !== true);
   const vacated = new Set(moved.map(({ recorded }) => locatorName(recorded.locator)));
   return moved
-    .filter(({ copy }) => ledger.originOf(copy) === undefined || vacated.has(locatorName(copy)))
+    .filter(({ copy }) => !isCopyOfRun(ledger, copy) || vacated.has(locatorName(copy)))
     .map(({ recorded, copy }) => ({ from: recorded.locator, to: copy, kcv: null, joins: true as const }));
+}
+
+/** A check also records a copy for each further name of its material, which does not make it the copy of that name. */
+function isCopyOfRun(ledger: Ledger, copy: Locator): boolean {
+  const origin = ledger.originOf(copy);
+  const arrival = origin?.arrivals.find(({ locator }) => locatorName(locator) === locatorName(copy));
+  return origin !== undefined && arrival?.by.run !== null;
 }
 
 /** The device is asked for material only if a name has vanished from its list. */

@@ -71,9 +71,9 @@ export interface JudgedCertificate {
   readonly oldKey?: string;
 }
 
-/** Lets the caller begin work that needs no item while the items are still being read. */
-interface Moments {
-  /** The source has shown an exportable key. It can be called more than once. */
+/** These callbacks let the caller begin other work before the plan is complete. */
+interface PlanCallbacks {
+  /** Called whenever the source has shown further exportable keys. */
   readonly onExportable?: (() => void) | undefined;
   readonly onListed?: () => void;
 }
@@ -83,7 +83,7 @@ export async function planItems(
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
   { pin, hold, certificates }: Limits = {},
-  { onExportable, onListed }: Moments = {},
+  { onExportable, onListed }: PlanCallbacks = {},
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
   const { over } = playbook;
@@ -209,7 +209,7 @@ async function keyCandidates(
   context: PreviewContext,
   over: OverKeys,
   onProgress: (count: number) => void,
-  { list, pin, onExportable }: Moments & { readonly list: KeyList | undefined; readonly pin: Pin | undefined },
+  { list, pin, onExportable }: PlanCallbacks & { readonly list: KeyList | undefined; readonly pin: Pin | undefined },
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;

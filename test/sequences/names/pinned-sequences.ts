@@ -124,6 +124,19 @@ export const IN_CI: readonly Pinned[] = [
 export const ONLY_IN_SOAK: readonly Pinned[] = [
   {
     ...pin(
+      'the copy of a key with a second name is relabelled',
+      'statements',
+      1,
+      'second-name source aes',
+      'retire 1',
+      'shift target fixed-aes',
+      'retire 2',
+    ),
+    habit: 'consent',
+    hasTwoComputers: true,
+  },
+  {
+    ...pin(
       'a successor with a second name is rotated',
       'successors',
       3,
