@@ -21,6 +21,22 @@ test('migrate names the keys for which a corrected label or input comes too late
   expect(screen).toMatch(/2 keys \([^)]*\) arrived on target with extractable: true, but that input is false now\./);
 });
 
+test('a new label that comes too late does not keep the old key from its destruction', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('moved-', 1);
+  fixture.write('keys.csv', 'label,new-label\nmoved-0001,\n');
+  fixture.describe('keys: keys.csv\ninputs: { elsewhere: "nothing, says the owner" }');
+  await fixture.migrate(0);
+
+  fixture.write('keys.csv', 'label,new-label\nmoved-0001,orders\n');
+  await fixture.retire(0, 1);
+  await fixture.retire(0, 2);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  expect([await fixture.labels('source'), await fixture.labels('target')]).toEqual([[], ['moved-0001']]);
+});
+
 test('migrate names an escrow copy with a mistyped label, and its advice corrects the label', async () => {
   const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.fill('moved-', 1);

@@ -76,7 +76,7 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
         id: isHex(id) ? id : (listed?.id ?? record.locator.id),
       });
     }
-    return newNameOf(owner.locator, arrival.locator) ?? listed;
+    return newNameOf(owner.locator, arrival.locator);
   };
 }
 
