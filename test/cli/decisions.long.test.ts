@@ -108,6 +108,35 @@ describe('a statement', () => {
   });
 });
 
+describe('an entry whose wave or owner gets another name', () => {
+  const rows = (name: string) => `label,wave,owner\nweb-0001,${name},${name}\npay-0001,9,Payments\n`;
+  const withLateKey = (name: string) => `${rows(name)}web-0002,${name},${name}\n`;
+
+  test.each([
+    ['owner: Web', 'owner: Shop', `elsewhere: "${SAID}"`, 'replaced'],
+    ['wave: Web', 'wave: Shop, owner: Shop', `elsewhere: "${SAID}"`, 'replaced'],
+    ['owner: Web', 'owner: Shop', `disposition: leave, ${JUNK}`, 'left'],
+    ['wave: Web', 'wave: Shop', `disposition: destroy, ${JUNK}, elsewhere: "${SAID}"`, 'replaced'],
+  ])('from %s to %s with %s covers no later key', async (before, after, decision, covered) => {
+    const fixture = await replaced();
+    fixture.write('keys.csv', rows('Web'));
+    fixture.describe(`keys: keys.csv\n${entries(`${before}, ${decision}`)}`);
+    await findings(fixture);
+    fixture.write('keys.csv', withLateKey('Shop'));
+    fixture.describe(`keys: keys.csv\n${entries(`${after}, ${decision}`)}`);
+    for (const _check of [1, 2])
+      expect(await findings(fixture)).toMatchObject({ 'web-0001': covered, 'web-0002': 'open-data' });
+  });
+
+  test('is told apart from the same words about other keys', async () => {
+    const fixture = await replaced();
+    fixture.describe(`keys: keys.csv\n${entries(`wave: pilot, elsewhere: "${SAID}"`)}`);
+    await findings(fixture);
+    fixture.describe(`keys: keys.csv\n${entries(`wave: 1, elsewhere: "${SAID}"`)}`);
+    expect(await findings(fixture)).toMatchObject({ 'web-0001': 'open-data', 'web-0002': 'replaced' });
+  });
+});
+
 describe('mistakes', () => {
   test.each([
     ['keys: [web-001]', 'migration.yaml:7: source has no object named "web-001"; did you mean web-0001?'],

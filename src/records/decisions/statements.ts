@@ -3,7 +3,7 @@
  * text is a new one. One for a single name is bound by identity/row-statements.ts, and one for many keys by
  * identity/first-reading.ts.
  */
-import { type DecisionKind, givesUpKey, isStatementKind } from '../../primitives/keys/decision-kinds.ts';
+import { type DecisionKind, isStatementKind } from '../../primitives/keys/decision-kinds.ts';
 import { type KeyRecord, labelHex } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { type FirstReadings, recordFirstReading, type StatedKey } from '../identity/first-reading.ts';
@@ -11,7 +11,7 @@ import type { Names } from '../identity/names.ts';
 import type { RowStatement, RowStatements } from '../identity/row-statements.ts';
 import type { Choices } from '../ledger/current-migration.ts';
 import type { KeyView } from '../ledger/entry.ts';
-import { type Decision, valueAmong } from '../plans/decision.ts';
+import { type Decision, decisionInWords, valueAmong } from '../plans/decision.ts';
 import { namedKey } from '../plans/key-list.ts';
 import type { Selection } from './decisions.ts';
 
@@ -20,7 +20,9 @@ export type AskedKey = Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions
 const asNamed = ({ name = '', value }: Decision): RowStatement => ({ name, text: value });
 
 /** The texts under which first readings are kept. That of the input `elsewhere` is the statement itself. */
-const readingOf = ({ kind, group, value }: Decision): string => `${kind} for the ${group}: ${value}`;
+const readingOf = (decision: Decision): string => `${decision.kind} for the ${decision.group}: ${wordsOf(decision)}`;
+const wordsOf = (decision: Decision): string =>
+  decision.by === undefined ? decision.value : decisionInWords(decision);
 const readingOfGroup = (group: string): string => `an entry for the ${group}`;
 const readingOfUnused = (text: string): string => `unused: ${text}`;
 
@@ -30,9 +32,9 @@ interface Records {
   readonly rowStatements: RowStatements;
 }
 
-/** leave-bindings.ts binds `leave` and `destroy` more strictly, to the content of each object. */
-const isBound = ({ kind, value, group }: Decision): boolean =>
-  isStatementKind(kind) || (kind === 'disposition' && group !== undefined && !givesUpKey(value));
+/** leave-bindings.ts also binds `leave` and `destroy` to the content of each object. */
+const isBound = ({ kind, group }: Decision): boolean =>
+  isStatementKind(kind) || (kind === 'disposition' && group !== undefined);
 
 export class Statements {
   readonly #records: Records;
@@ -92,6 +94,7 @@ export class Statements {
     migrations: readonly Choices[],
   ): Promise<void> {
     const readings = new Map<string, KeyRecord[]>();
+    const ofGroups = new Map<string, string>();
     const named: (readonly [RowStatement, StatedKey])[] = [];
     for (const { decisions } of migrations)
       for (const key of decisions.isEmpty ? [] : keys) {
@@ -101,13 +104,25 @@ export class Statements {
           const { kind, group } = decision;
           if (!isBound(decision) || (kind === 'trust-statement' && key.class !== 'private')) continue;
           if (group === undefined) named.push([asNamed(decision), statedKey(key)]);
-          else addTo(readings, readingOf(decision), key);
+          else {
+            addTo(readings, readingOf(decision), key);
+            ofGroups.set(readingOf(decision), wordsOf(decision));
+          }
         }
       }
     const unused = migrations.map((choices) => choices.unused && readingOfUnused(choices.unused));
     const ofAll = [...general, ...unused].flatMap((statement) => (statement ? [[statement, keys] as const] : []));
-    for (const [statement, selected] of [...ofAll, ...readings])
-      await recordFirstReading(home, { serial, statement, rank }, selected);
+    const present = new Map<string, readonly KeyRecord[]>([...ofAll, ...readings]);
+    const { firstReadings, names } = this.#records;
+    const recorded = firstReadings.statementsAbout(names.serialsOf(serial));
+    for (const [statement, selected] of present) {
+      // An entry that has lost its place to the same words about the same keys was only renamed, and gains no key.
+      const words = recorded.includes(statement) ? undefined : ofGroups.get(statement);
+      const former = recorded.filter((each) => words && !present.has(each) && `: ${each}`.endsWith(`: ${words}`));
+      const inherited = selected.filter((key) => former.some((each) => this.covers(each, key)));
+      await recordFirstReading(home, { serial, statement, rank }, inherited.length > 0 ? inherited : selected);
+      if (inherited.length > 0) await firstReadings.add(home, { serial, statement });
+    }
     await this.#records.rowStatements.bind(home, named, rank);
   }
 }

@@ -74,6 +74,17 @@ export class FirstReadings {
     return readings;
   }
 
+  /** Lets a reading count that this process has just recorded. */
+  async add(home: string, reading: Reading): Promise<void> {
+    const head = await headOf(pathOf(home, reading));
+    if (head !== undefined) addTo(this.#byStatement, head.statement, head);
+  }
+
+  statementsAbout(serials: readonly string[]): readonly string[] {
+    const all = [...this.#byStatement.values()].flat();
+    return all.flatMap(({ serial, statement }) => (serials.includes(serial) ? statement : []));
+  }
+
   /** Returns milliseconds since the epoch, or infinity if the statement has not been read. */
   timeOf(statement: string): number {
     return Math.min(...(this.#byStatement.get(statement) ?? []).map(({ at }) => at));

@@ -416,7 +416,7 @@ export class Ledger {
     return valueAmong(this.decisionsOf(kind, key), kind);
   }
 
-  /** True if the key has joined its wave or owner after keyferry had recorded their disposition `move` or `replace`. */
+  /** True if the key has joined its wave or owner after keyferry had recorded their disposition. */
   isLaterThanDisposition(key: AskedKey): boolean {
     const all = this.decisionsOf('disposition', namedKey(key));
     return all.length > 0 && all.every((each) => each.group !== undefined && !this.statements.isAbout(each, key));

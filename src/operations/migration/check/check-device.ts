@@ -388,7 +388,8 @@ class Check {
       isSwitchedOff: ledger.whereabouts.findOrNamesake(record)?.isSwitchedOff === true,
     };
     const contents = (salt: string) => [contentOfKey(key, salt)];
-    const given = await this.#decisionAbout({ object: namedKey(record), earlier, isEarlierAboutOther, contents });
+    const bound = await this.#decisionAbout({ object: namedKey(record), earlier, isEarlierAboutOther, contents });
+    const given = bound !== undefined && ledger.isLaterThanDisposition(record) ? 'changed' : bound;
     const isDestroy = typeof given === 'object' && 'isDestroy' in given && given.isDestroy;
     const discard = isDestroy ? { by: given.by, reason: given.reason } : undefined;
     const result = await this.#ask(record, discard).catch((error: unknown): CheckResult => {
