@@ -5,7 +5,7 @@ import type { KeyList } from '../records/plans/key-list.ts';
 import type { PlanHead, PlanItem } from '../records/plans/model.ts';
 import { roomWarnings } from './forecast/disk-room.ts';
 import { leftOutSentences } from './forecast/left-out-items.ts';
-import { sharedNameWarnings } from './forecast/shared-names.ts';
+import { sharedLabelBlocks } from './forecast/shared-names.ts';
 import type { PlannedItems } from './plan-items.ts';
 import type { MakePlanOptions } from './plan-options.ts';
 import type { Planning } from './planning.ts';
@@ -31,7 +31,7 @@ interface Notes {
 }
 
 export async function remarksOn(planning: Planning, planned: PlannedItems, run: RunOutline): Promise<Remarks> {
-  const notes = await notesOn(planning, planned, run);
+  const notes = await notesOn(planning, planned);
   const blocks = blocksOf(planning, planned, run);
   const warnings = await warningsOf(planning, planned, run, notes.notable);
   return { ...notes, blocks, warnings: storedWarnings(warnings) };
@@ -40,7 +40,7 @@ export async function remarksOn(planning: Planning, planned: PlannedItems, run: 
 export const movesWith = (gate: PlanItem['gate'], items: readonly PlanItem[]): number =>
   items.filter((item) => item.gate === gate && item.action === 'move').length;
 
-async function notesOn(planning: Planning, { items, notes = [] }: PlannedItems, run: RunOutline): Promise<Notes> {
+async function notesOn(planning: Planning, { items, notes = [] }: PlannedItems): Promise<Notes> {
   const { options, ledger } = planning;
   const { playbook } = options;
   const trustStatements = trustStatementsIn(items);
@@ -49,7 +49,6 @@ async function notesOn(planning: Planning, { items, notes = [] }: PlannedItems, 
   const notable = [
     ...notes,
     ...leftOutSentences(items, playbook),
-    ...sharedNameWarnings(items, run.effects),
     ...(workingKeys?.sentences ?? []),
     ...(await trustWarnings(items, options)),
     ...trustStatements,
@@ -74,6 +73,7 @@ export function blocksOf({ options, context }: Planning, planned: PlannedItems, 
     ...(run.canaries.hasOwn ? run.findings.canaryBlocks : []),
     ...run.findings.blocks,
     ...run.contradictions.blocks,
+    ...sharedLabelBlocks(planned.items, run.effects, context),
     ...sideLossBlocks(context.prepared?.sideLosses ?? [], planned.items, playbook),
     ...(keepsKeysOn === undefined ? [] : lossesOn(keepsKeysOn, run.effects)),
     ...(run.around?.blocks ?? []),

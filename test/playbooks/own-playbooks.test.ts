@@ -135,9 +135,23 @@ describe('the plan', () => {
     ]);
   });
 
-  test('warns if different keys get one name', async () => {
-    const { stdout } = await (await withKeys(withLabel('prod'))).keyferry('plan', 'mine.yaml');
-    expect(stdout).toMatch(/2 keys \(payments-0001.*payments-0002\) get the same name prod on cluster/);
+  const RENAMING = `keyferry: 1
+playbook: mine
+devices: { classic: luna-classic }
+inputs: { allow_lost: { type: string, default: "" } }
+keys: { from: classic }
+each: [{ do: classic.set-attribute, with: { key: "\${{ key }}", name: label, value: prod } }]
+`;
+
+  test.each([
+    ['copies', withLabel('prod'), 'cluster'],
+    ['renamed keys', RENAMING, 'classic'],
+  ])('is blocked if different %s get one label, unless applications search by id', async (_name, text, device) => {
+    const fixture = await withKeys(text);
+    const { code, stdout } = await fixture.keyferry('run', 'mine.yaml', '--yes');
+    expect(code).toBe(3);
+    expect(stdout).toContain(`2 keys (payments-0001, payments-0002) would get the same label on ${device}`);
+    expect((await fixture.keyferry('plan', 'mine.yaml', '-i', 'allow_lost=name')).code).toBe(0);
   });
 
   test('has the users, tags and cost of every new KMS key, and a head that does not grow with them', async () => {

@@ -60,9 +60,10 @@ export function effectsOfItem(
   });
 }
 
-/** Returns the lasting keys that an item gets on devices, without the public keys of pairs. */
-export const newKeysOf: typeof effectsOfItem = (item, kinds) =>
-  effectsOfItem(item, kinds).filter(({ fate, what }) => fate === 'created' && KEY_NOUNS.includes(what));
+/** True for a lasting key on a device, but not for the public key of a pair. */
+export const isNewKey = ({ fate, what }: Effect): boolean => fate === 'created' && KEY_NOUNS.includes(what);
+
+export const newKeysOf: typeof effectsOfItem = (item, kinds) => effectsOfItem(item, kinds).filter(isNewKey);
 
 const KEY_NOUNS: readonly string[] = ['key', 'secret key', 'private key'];
 
