@@ -19,6 +19,8 @@ const STILL_OPEN =
   /^\W*(?:not yet|pending|waiting|in progress)\b|^\W*(?:open|unknown|unclear|later)\W*$|^#[A-Z/0]+[!?]?$/i;
 /** Under `elsewhere`, these words mean that no other data exists. */
 const DENIAL = /^\W*(?:no|n|false|0|none|null|n\/?a)\W*$/i;
+/** Under `elsewhere`, these words can mean that other data exists. */
+const ADMISSION = /^\W*(?:yes|y|true|maybe)\W*$/i;
 
 /**
  * Returns null if the text can be the statement of a person. Otherwise returns the reason, as a part of a sentence.
@@ -27,7 +29,8 @@ const DENIAL = /^\W*(?:no|n|false|0|none|null|n\/?a)\W*$/i;
 export function whyNoStatement(text: string, subject = ''): string | null {
   if (['trust', 'elsewhere', 'unused'].includes(subject) && STILL_OPEN.test(text))
     return 'it says that the question is still open';
-  if (['trust', 'unused'].includes(subject) && DENIAL.test(text)) return 'it does not say that the old key can go';
+  if (subject === 'elsewhere' ? ADMISSION.test(text) : ['trust', 'unused'].includes(subject) && DENIAL.test(text))
+    return 'it does not say that the old key can go';
   for (const pattern of PLACEHOLDERS) {
     const [placeholder] = pattern.exec(text) ?? [];
     if (placeholder !== undefined) return `it still has the placeholder "${placeholder.trim()}"`;

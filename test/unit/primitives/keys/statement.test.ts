@@ -23,6 +23,10 @@ test.each(['', ' \t\n', '\u00a0\u200b', '-', '""'])('%j has no words', (text) =>
   expect(whyNoStatement(text)).toBe('it has no words');
 });
 
+test.each(['yes', 'Y', 'TRUE', 'Yes!', 'maybe'])('"%s" does not say that no data is elsewhere', (text) => {
+  expect(whyNoStatement(text, 'elsewhere')).toBe('it does not say that the old key can go');
+});
+
 test.each([
   'nothing',
   'no other data',
