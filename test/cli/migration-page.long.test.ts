@@ -28,6 +28,10 @@ test('the page of the whole migration shows each stage only when it is reached, 
   expect(oldReport).toContain('the whole migration has 1 open point');
   expect(oldReport).not.toContain('List this data');
 
+  fixture.describe('decisions: [{ keys: [data-0001], disposition: leave, decided-by: Anna, decision-reason: old }]');
+  await fixture.json(0, 'check');
+  expect((await pageOf(fixture)).headline).toBe('4 of 4 keys are moved or replaced.');
+
   fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Anna Berg" }');
   expect(await pageOf(fixture)).toMatchObject({
     stages: [4, 4, 0, 0, 0],

@@ -58,12 +58,18 @@ export function headlineOf(overview: Overview): string {
   const lost = places.keys.filter(
     ({ isDestroyed, arrival, discard }) => isDestroyed && arrival === null && !discard,
   ).length;
+  // Nobody waits for the data of a replaced key that a decision has left behind.
+  const left = places.keys.filter(({ place, arrival, finding }) => place === 'leftBehind' && arrival && finding);
   const failed = counts.needsAttention;
   const endings: readonly (readonly [many: number, one: string, several: string])[] = [
     [lost, 'and # was destroyed without a known copy', 'and # were destroyed without a known copy'],
     [failed, 'and # has failed or is missing', 'and # have failed or are missing'],
     [counts.openTrust, 'but verifiers may still need # old key', 'but verifiers may still need # old keys'],
-    [arrived - finished, 'but # still waits for data or a certificate', 'but # still wait for data or certificates'],
+    [
+      arrived - finished - left.length,
+      'but # still waits for data or a certificate',
+      'but # still wait for data or certificates',
+    ],
     [
       arrived === total || decryptOnly > 0 ? concerns.length : 0,
       'but # point needs attention',
