@@ -230,7 +230,9 @@ decisions:
   expect(await office.type(0, 'plan show 1.plan --format html')).toContain('gets no copy, and retire destroys it');
   await office.type(0, nextOn(await office.signRound(plan)));
 
-  const text = office.textOn(await office.type(4, 'retire --step 1'));
+  const waiting = await office.type(4, 'retire --step 1');
+  const text = office.textOn(waiting);
+  expect(await office.signRound(waiting)).toContain('Approved: all steps of this run, by ');
   expect(text).toContain('migration: leave, wave 1, stage retire-1');
   expect(text).toMatch(
     /WITHOUT ANY COPY OR SUCCESSOR: [^-]* 2 keys [^-]*- For 2 keys \("tmp-0001", "tmp-0002"\): destroy/,

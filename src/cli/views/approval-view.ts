@@ -11,7 +11,7 @@ import type { PlanApprovalDocument } from '../../operations/report/documents.ts'
 import { quantity, time } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { isUnsigned } from '../../records/approvals/state.ts';
-import { type ApprovalRecord, expiryText } from '../../records/approvals/statement.ts';
+import { type ApprovalRecord, expiryText, releasesRun, WHOLE_RUN } from '../../records/approvals/statement.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
@@ -42,17 +42,18 @@ interface SignedRun {
 
 export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: Styles): string {
   const { request, approvers, state } = record;
-  const step = escapeControls(`${request.step} (${actionOf(request.step, plan)})`);
+  const named = escapeControls(`step ${request.step} (${actionOf(request.step, plan)})`);
+  const step = releasesRun(request.step, plan) ? WHOLE_RUN : named;
   const until = time(request.expiresAt);
-  if (state === 'granted') return styles.dim(`Step ${step} was approved by ${escapeControls(approvers.join(', '))}`);
-  if (state === 'expired') return `${styles.yellow('Not approved in time')}: step ${step}, until ${until}`;
+  if (state === 'granted') return styles.dim(`Approved: ${step}, by ${escapeControls(approvers.join(', '))}`);
+  if (state === 'expired') return `${styles.yellow('Not approved in time')}: ${step}, until ${until}`;
   if (state === 'approved' && whyUnapprovable(record, plan) !== null)
-    return `${styles.yellow('No longer approved')}: step ${step}`;
+    return `${styles.yellow('No longer approved')}: ${step}`;
   if (state === 'approved')
-    return `${styles.green('Approved')}: step ${step}, by ${escapeControls(approvers.join(', '))}, which must start before ${until}`;
+    return `${styles.green('Approved')}: ${step}, by ${escapeControls(approvers.join(', '))}, which must start before ${until}`;
   const signers = approvers.length === 0 ? 'nobody yet' : escapeControls(approvers.join(', '));
   return (
-    `${styles.yellow('Waits for approval')} of step ${step} until ${until}: ${approvers.length} of ${request.quorum} ` +
+    `${styles.yellow('Waits for approval')} of ${step} until ${until}: ${approvers.length} of ${request.quorum} ` +
     `(${signers}); may still sign: ${escapeControls(mayStillSign(record, plan).join(', ') || 'nobody')}`
   );
 }

@@ -3,7 +3,7 @@ import { isUnsigned } from '../../records/approvals/state.ts';
 import { type ApprovalRecord, expiryText } from '../../records/approvals/statement.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 
-export type PlanSteps = Pick<PlanHead, 'prepare' | 'each' | 'afterEach' | 'finally' | 'approvers'>;
+export type PlanSteps = Pick<PlanHead, 'prepare' | 'each' | 'afterEach' | 'finally' | 'approvers' | 'migration'>;
 
 /** Returns the approvers who have not signed yet. */
 export function mayStillSign({ approvers }: ApprovalRecord, plan: Pick<PlanHead, 'approvers'>): string[] {

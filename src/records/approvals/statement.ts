@@ -149,14 +149,18 @@ function stageText(plan: PlanHead, waves: readonly string[]): string {
   return `${migrationOf(plan)}${waves.length === 0 ? '' : named}, stage ${stageOf(plan)}`;
 }
 
+export const WHOLE_RUN = 'all steps of this run';
+
+/** A migration makes the first step of a stage wait. That step may only read, but it releases the whole run. */
+export const releasesRun = (step: string | undefined, plan: Pick<PlanHead, 'migration' | 'each'>): boolean =>
+  plan.migration !== undefined && !plan.each.some(({ id, effect }) => id === step && effect !== 'read');
+
 export function subjectOf(
   { id, target, action, approval }: Pick<Step, 'target' | 'action'> & Partial<Pick<Step, 'id' | 'approval'>>,
   plan: PlanHead,
   { labels = [], waves = [], decisions = [] }: Partial<ItemFacts> = {},
 ): ApprovalSubject {
   const isStage = plan.migration !== undefined;
-  // A migration makes the first step of a stage wait. That step may only read, but it releases the whole run.
-  const isOnlyFirst = isStage && !plan.each.some((line) => line.id === id && line.effect !== 'read');
   const final = isStage ? finalSentences(plan, { namesInputs: false }) : fixedUsageSentences(plan);
   const scope = { inputs: plan.inputs, steps: {} };
   const statement = approval?.statement?.map((part) =>
@@ -174,7 +178,7 @@ export function subjectOf(
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);
   const fields = {
-    action: isOnlyFirst ? 'all steps of this run' : ascii(`${target}.${action}`),
+    action: releasesRun(id, plan) ? WHOLE_RUN : ascii(`${target}.${action}`),
     playbook: ascii(`${plan.playbook} (${plan.title})`),
     devices: ascii(devices.join(', ')) || 'none',
     keys: `${isOfFiles ? 'none; files: ' : ''}${plan.summary.move} of ${plan.summary.total} will ${workOf(plan).verbs.will}`,
