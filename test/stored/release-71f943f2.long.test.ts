@@ -1,6 +1,15 @@
 /** Opens the receipts, the shared records, the listed files, the skipped items and the decisions of release 0.6.0. */
 import { createDecipheriv, hash } from 'node:crypto';
-import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { commandsIn, type FolderCommands } from '../support/cli/folder-commands.ts';
@@ -159,5 +168,15 @@ describe('what release 71f943f2 stored', () => {
   test('a use counts after it has left the audit log', async () => {
     const { findings } = await findingsOf(await open('used'));
     expect(findings).toMatchObject({ 'signing-0001': 'same', 'signing-0002': 'in-use' });
+  });
+
+  test('the input unused does not cover a key that is newer than its step 2', async () => {
+    const { exitsWith, at } = await open('used');
+    await exitsWith(0, 'simulator', 'fill', 'source', '--type', 'ec-p256', '--count', '1', '--prefix', 'late-');
+    await exitsWith(0, 'migrate', '--yes');
+    const step2 = async () => JSON.parse((await exitsWith(4, 'retire', '--step', '2', '--yes', '--json')).stdout);
+    expect((await step2()).runs).toEqual([]);
+    appendFileSync(at('migration.yaml'), 'decisions: [{ keys: [late-0001], unused: "it is idle, says Bert" }]\n');
+    expect((await step2()).runs).toMatchObject([{ summary: { migrated: 1 } }]);
   });
 });

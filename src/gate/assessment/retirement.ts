@@ -4,8 +4,9 @@ import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import { DECRYPTING, ENCRYPTING, type Usage } from '../../primitives/keys/key-record.ts';
 import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
 import type { SwitchOff } from '../../records/ledger/facts.ts';
+import type { Ledger } from '../../records/ledger/ledger.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
-import { isAtLeast, outranks } from '../../records/order/moment.ts';
+import { EARLIER_RELEASE, isAtLeast, type Moment, outranks } from '../../records/order/moment.ts';
 import { DAY_MS } from '../waiting-time.ts';
 import type { Dossier, Route } from './dossier.ts';
 
@@ -83,7 +84,39 @@ export function nextStepOf(key: Key, migration?: Migration): RetirementStep | nu
 export const lacksUnusedStatement = (key: Key & Pick<Dossier, 'ledger'>, migration: Migration): boolean =>
   isRetiredByStatement(key, migration) &&
   (key.ledger.statements.of('unused', key.view, migration.choices) === undefined ||
-    key.ledgerEntry?.objection?.needsNewStatement === true);
+    key.ledgerEntry?.objection?.needsNewStatement === true ||
+    isNewerThanEarlierStatement(key, migration));
+
+/**
+ * Releases up to 0.7.0 did not bind the input `unused` to keys, so only their step 2 shows how old its text is. The
+ * text covers the keys for which a step 2 has recorded it, and those that a run had brought before the first such step.
+ */
+function isNewerThanEarlierStatement(
+  { ledger, ledgerEntry, view }: Key & Pick<Dossier, 'ledger'>,
+  { choices }: Migration,
+): boolean {
+  const stated = earlierStatementsIn(ledger).get(`${view.locator.serial}/${choices.unused}`);
+  if (stated === undefined || ledgerEntry?.unused?.text === choices.unused) return false;
+  if (ledger.statements.ownOf('unused', view, choices) !== undefined) return false;
+  return !ledgerEntry?.arrivals.some(({ by }) => by.planned !== undefined && outranks(stated, by.planned));
+}
+
+const EARLIER_STATEMENTS = new WeakMap<Ledger, ReadonlyMap<string, Moment>>();
+
+/** Maps each serial number and text to the first step 2 of a release up to 0.7.0 that has recorded it. */
+function earlierStatementsIn(ledger: Ledger): ReadonlyMap<string, Moment> {
+  const cached = EARLIER_STATEMENTS.get(ledger);
+  if (cached !== undefined) return cached;
+  const first = new Map<string, Moment>();
+  for (const key of ledger.whereabouts.keys()) {
+    const unused = ledger.find(key)?.unused;
+    if (unused?.position !== EARLIER_RELEASE) continue;
+    const name = `${key.locator.serial}/${unused.text}`;
+    if (!outranks(unused, first.get(name) ?? unused)) first.set(name, unused);
+  }
+  EARLIER_STATEMENTS.set(ledger, first);
+  return first;
+}
 
 const isWaiting = (entry: KeyEntry | undefined): boolean => outOfService(entry)?.isMisdated === false;
 
