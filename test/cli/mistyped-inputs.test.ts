@@ -35,8 +35,24 @@ test.each([
   expect((await exitsWith(2, 'migrate', '--dry-run', '-i', input)).stderr).toContain(message);
 });
 
-test('a value that also depends on the key blocks that key, and names the input', async () => {
+test.each([
+  ['tags=team', /must be like team=payments/],
+  ['tags=aws:team=shop', /aws: is reserved/],
+  ['expires=90days', /write 90d/],
+  ['users=bob', /is not the ARN of a principal/],
+  ['administrators=arn:aws:iam::111122223333:group/admins', /no groups/],
+  ['alias_prefix=shop/', /alias\/payments/],
+])('to AWS KMS, %s exits with 2 in a migration and in a single playbook', async (input, message) => {
   const { exitsWith } = await withKey('kms');
-  const { stdout } = await exitsWith(3, 'plan', 'classic-to-kms', '-i', 'prefix=', '-i', 'alias_prefix=shop/');
-  expect(stdout).toContain('Check the input alias_prefix.');
+  for (const command of [['migrate'], ['run', 'classic-to-kms']]) {
+    const { stderr } = await exitsWith(2, ...command, '--yes', '-i', input);
+    expect(stderr).toContain(`The input ${input} is not valid`);
+    expect(stderr).toMatch(message);
+  }
+});
+
+test('an expiry date that has passed is no typing error, and blocks only the keys that have yet to move', async () => {
+  const { exitsWith } = await withKey('kms');
+  const { stdout } = await exitsWith(3, 'migrate', '--dry-run', '-i', 'expires=2020-01-31T00:00:00Z');
+  expect(stdout).toContain('that is past');
 });

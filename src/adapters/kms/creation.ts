@@ -24,11 +24,20 @@ export const RIGHTS_FIELDS = {
     description:
       'Key policy in YAML. Without a policy, administrators and users, the key gets the default policy of AWS KMS',
   }),
-  administrators: optional(textOr({ kind: 'list', of: text('ARN') }, 'ARNs that may administer the key')),
-  users: optional(textOr({ kind: 'list', of: text('ARN') }, 'ARNs or AWS services that may use the key')),
-  tags: optional(
-    textOr({ kind: 'map', of: text('Value') }, 'Additional tags, as a map or as text: team=payments, stage=test'),
-  ),
+  administrators: {
+    ...optional(textOr({ kind: 'list', of: text('ARN') }, 'ARNs that may administer the key')),
+    mistakesIn: (administrators: string) => principalProblems({ administrators }),
+  },
+  users: {
+    ...optional(textOr({ kind: 'list', of: text('ARN') }, 'ARNs or AWS services that may use the key')),
+    mistakesIn: (users: string) => principalProblems({ users }),
+  },
+  tags: {
+    ...optional(
+      textOr({ kind: 'map', of: text('Value') }, 'Additional tags, as a map or as text: team=payments, stage=test'),
+    ),
+    mistakesIn: (tags: string) => tagProblems(textMapOf(tags)),
+  },
 } as const;
 
 export const CREATION_INPUT = object({
@@ -171,9 +180,6 @@ export function policyOf(
   if (kms.account === null) {
     return refusal('the account number is not known, and the policy needs it; say account: in the devices file');
   }
-  const problems = [...administrators, ...users.filter((user) => !isService(user))].flatMap(
-    (arn) => principalProblem(arn, kms.region) ?? [],
-  );
   const text = wizardPolicy({
     account: kms.account,
     partition: partitionOf(kms.region).id,
@@ -183,7 +189,14 @@ export function policyOf(
     usage,
     isMultiRegion: isMultiRegion(args) === true,
   });
-  return { text, problems, notes: [] };
+  return { text, problems: principalProblems(args, kms.region), notes: [] };
+}
+
+type People = Partial<Record<'administrators' | 'users', string | readonly string[] | undefined>>;
+
+function principalProblems({ administrators, users }: People, region?: string): readonly string[] {
+  const arns = [...arnsOf(administrators), ...arnsOf(users).filter((user) => !isService(user))];
+  return arns.flatMap((arn) => principalProblem(arn, region) ?? []);
 }
 
 /** null: the playbook does not say. */

@@ -177,7 +177,7 @@ const PRINCIPAL = /^(?:root|(?:user|role|assumed-role|federated-user)(?:\/[^\s/:
  * Returns null if the ARN is valid. `region` is the region of the device: a policy can only name principals of its own
  * partition. https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_principal.html
  */
-export function principalProblem(arn: string, region: string): string | null {
+export function principalProblem(arn: string, region?: string): string | null {
   const [, partition, principal = ''] = ARN.exec(arn) ?? [];
   if (partition === undefined) return `"${arn}" is not the ARN of a principal (arn:aws:iam::ACCOUNT:role/NAME)`;
   if (!PRINCIPAL.test(principal))
@@ -185,7 +185,7 @@ export function principalProblem(arn: string, region: string): string | null {
       `"${arn}" cannot be a principal of a key policy, which names the account (root), users and roles, ` +
       'but no groups and no patterns with *; separate several ARNs by commas'
     );
-  const { id } = partitionOf(region);
+  const id = region === undefined ? partition : partitionOf(region).id;
   return partition === id ? null : `"${arn}" is of the partition ${partition}, and ${region} is in ${id}`;
 }
 

@@ -54,6 +54,8 @@ export interface Field {
   readonly shape: Shape;
   readonly required?: boolean;
   readonly default?: string | number | boolean;
+  /** Returns the mistakes in a text from an input that no shape can describe. It may also throw a KeyferryError. */
+  readonly mistakesIn?: (text: string) => readonly string[];
 }
 
 /**

@@ -122,10 +122,6 @@ describe('errors that are known before anything is created', () => {
     await expectBlocked(await anOperator(), why, '-i', `administrators=${arn}`);
   });
 
-  it('an administrator that is not an ARN', async () => {
-    await expectBlocked(await anOperator(), /"bob\\" is not the ARN of a principal/, '-i', 'administrators=bob');
-  });
-
   it.each(['ListKeys', 'ListResourceTags', 'DescribeKey'])('a caller who may not %s', async (operation) => {
     const faults: readonly KmsFault[] = [{ operation, kind: 'access-denied' }];
     const operator = await anOperator({ faults });

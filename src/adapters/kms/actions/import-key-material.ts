@@ -167,11 +167,18 @@ function severalMaterials({ locator }: KeyRef, materials: readonly KeyMetadata[]
 }
 
 export const IMPORT_FIELDS = {
-  expires: optional({
-    kind: 'string',
-    description:
-      'When KMS deletes the material: 90d, 12h, 2027-01-31T00:00:00Z or never. With keep, and by default, new material never expires, and existing material keeps its expiry',
-  }),
+  expires: {
+    ...optional({
+      kind: 'string',
+      description:
+        'When KMS deletes the material: 90d, 12h, 2027-01-31T00:00:00Z or never. With keep, and by default, new material never expires, and existing material keeps its expiry',
+    }),
+    mistakesIn(expires: string): readonly string[] {
+      // A date can pass during a migration. That is no typing error, and blocks only the keys that have yet to move.
+      if (expires !== 'keep') parseExpiry(expires, Date.parse(expires) - 1);
+      return [];
+    },
+  },
   lost: optional({
     kind: 'enum',
     values: LOST_CHOICES,
