@@ -4,6 +4,7 @@ import { conventionsOf } from '../device/conventions.ts';
 import type { ExaminedCopy } from '../device/receipts.ts';
 import type { KeyRecord, KeyRef, Locator, Usage } from '../primitives/keys/key-record.ts';
 import type { Finding } from '../records/ledger/findings.ts';
+import type { KeyCause } from '../records/plans/causes.ts';
 import type { DeviceIndex } from './device-index.ts';
 
 /** Says how the gate knows that a key is the copy or successor. Only `seen` needs no record. */
@@ -21,6 +22,7 @@ interface Judged {
   readonly finding: Finding;
   /** The end of a sentence about the old key. */
   readonly reason: string;
+  readonly cause?: KeyCause;
 }
 
 interface Found extends Judged {

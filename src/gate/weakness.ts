@@ -9,6 +9,7 @@ import { usersIn } from '../primitives/keys/allowed-losses.ts';
 import { lostUses, neededUses } from '../primitives/keys/idle-uses.ts';
 import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../primitives/keys/key-record.ts';
 import { HIDDEN, isAbility, lackedBy, ruleOf } from '../primitives/keys/restrictions.ts';
+import type { KeyCause } from '../records/plans/causes.ts';
 import { type CopyState, valueIn } from './copy/description.ts';
 
 export type KeyState = Pick<KeyRecord, 'attributes' | 'restrictions' | 'unusableState'>;
@@ -40,6 +41,8 @@ export interface Weakness {
   readonly reason: string;
   /** Set if the copy lacks nothing but these uses and abilities. */
   readonly lost?: readonly string[] | undefined;
+  /** Set if the copy lacks a restriction. It has all words that `allow_lost` needs for this copy. */
+  readonly cause?: KeyCause;
 }
 
 /** The name in `allow_lost` for the quorum and the users of an old key whose cluster cannot show them. */
@@ -110,9 +113,9 @@ export function weaknessOf(copy: KeyState, expected: Expected, allowed: readonly
   const { restrictions = {} } = expected;
   const lost = lackedUses(copy, expected).filter((name) => !allowed.includes(name));
   const dropped = lackedRestrictions(copy, expected).filter((name) => !allowed.includes(name));
-  if (lost.length > 0)
-    return { finding: 'lost-use', reason: lacking(lost), lost: dropped.length === 0 ? lost : undefined };
-  if (dropped.length === 0) return null;
+  if (dropped.length === 0) return lost.length > 0 ? { finding: 'lost-use', reason: lacking(lost), lost } : null;
+  const cause = { code: 'lacks-input', question: 'lost-restrictions', values: [...lost, ...dropped] } as const;
+  if (lost.length > 0) return { finding: 'lost-use', reason: lacking(lost), cause };
   const isUnread = dropped.some((each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] === HIDDEN);
   const names = dropped.join(', ');
   const reason = isUnread
@@ -121,5 +124,6 @@ export function weaknessOf(copy: KeyState, expected: Expected, allowed: readonly
   return {
     finding: 'lost-restriction',
     reason: `${reason}; to accept that, add ${dropped.join(',')} to the input allow_lost`,
+    cause,
   };
 }

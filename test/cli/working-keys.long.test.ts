@@ -29,6 +29,7 @@ import {
 import { loginAs, withId } from '../support/yubihsm/yubihsm-device-client.ts';
 
 const DAY_MS = 86_400_000;
+const KMS = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
 const OTHER_ID = 0x0101;
 const STEP_2 = 'retire-keys-2-stop-decrypting.yaml';
 const shipped = (name: string): string => readFileSync(new URL(`../../playbooks/${name}`, import.meta.url), 'utf8');
@@ -81,8 +82,7 @@ async function destroy(fixture: MigrationFixture, code = 0): Promise<MigrationDo
 const CALLED_OFF = /(?<!cannot be )switched off|no longer decrypt|stopped encrypting/i;
 
 test('a YubiHSM goes to AWS KMS by following the screens, and an application that signs keeps its key', async () => {
-  const kms = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
-  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + kms + simulated('spare', 'yubihsm'));
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm'));
   await prepareYubiHsm(fixture, [...SIGNERS, aSigner('releases', 0x0102, false)]);
   const screens: string[] = [];
   const type = async (...args: readonly string[]): Promise<string> => {
@@ -160,6 +160,36 @@ test('a YubiHSM goes to AWS KMS by following the screens, and an application tha
   expect(page).toMatch(/Switched off<\/b> <strong>0<.*Stated to be unused<\/b> <strong>3</s);
   expect(page).toContain('no application has used them since Monday, says Anna');
   expect(screens.filter((each) => CALLED_OFF.test(each))).toEqual([]);
+});
+
+describe('narrow capabilities and domains', () => {
+  test('a copy that arrived without a restriction gets the offer of a consent, with its lost uses', async () => {
+    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm'));
+    const [command, key] = aSigner('attest', SIGNER_ID);
+    const can = ['sign-attestation-certificate', 'exportable-under-wrap'] as const;
+    await prepareYubiHsm(fixture, [
+      [command, { ...key, can }],
+      [command, { ...key, id: OTHER_ID, label: 'agree', can: [...can, 'derive-ecdh'] }],
+    ]);
+    await fixture.json(
+      0,
+      'run',
+      'to-kms',
+      '--yes',
+      '--home',
+      'other',
+      '-i',
+      'allow_lost=purpose',
+      '-i',
+      'usage=SIGN_VERIFY',
+    );
+    fixture.describe('escrow: spare');
+    await fixture.keyferry('migrate', '--yes');
+    const screen = await screenOf(fixture, 'check');
+    expect(screen).toMatch(/keys: \[agree\]\s+# allow-lost: "derive,purpose"/);
+    expect(screen).toMatch(/keys: \[attest\]\s+# allow-lost: "purpose"/);
+    expect(screen).not.toContain('disposition: destroy');
+  });
 });
 
 describe('the consent and the statement', () => {

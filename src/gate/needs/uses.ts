@@ -34,7 +34,7 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
   if (isUnseen(key)) return met(stays.leftToRun());
   if (decision !== undefined) return met(stays.decision(decision));
   if (substitute.kind === 'none' || copy === undefined) return notConcerned('no-substitute');
-  if (!FINDINGS[substitute.finding].mayGo) return open(substitute.finding, substitute.reason);
+  if (!FINDINGS[substitute.finding].mayGo) return open(substitute.finding, substitute.reason, substitute.cause);
   const kept = await copy.uses();
   if (kept.state === 'unknown')
     return withoutFact(key, copy, kept, { fact: `the uses of a ${noun}`, finding: 'unconfirmed' });

@@ -75,7 +75,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'lost-certificates': (task, migration) =>
     `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in "${here(migration.choices.certificates)}" instead, set without_certificates.`,
   'lost-restrictions': (task) =>
-    `${which(task, 'key')} can move only without ${task.values.join(', ')}. Accept that with allow-lost, or give ${them(task)} the disposition "leave".${task.values.includes('readable') ? KEEP_READABLE : ''}`,
+    `${which(task, 'key')} ${task.objects.every(({ hasArrived }) => hasArrived) ? 'arrived' : 'can move only'} without ${task.values.join(', ')}. Accept that with allow-lost, or give ${them(task)} the disposition "leave".${task.values.includes('readable') ? KEEP_READABLE : ''}`,
   'other-hash': (task, { to }) =>
     `On "${to.name}", the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
   'not-prepared-key': (task, { to }) =>
