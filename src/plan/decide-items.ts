@@ -20,14 +20,16 @@ import { runsAgainstDecryption, runsAgainstEncryption } from '../gate/assessment
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import type { Difference } from '../primitives/keys/differences.ts';
 import { isKeyRef, shownName } from '../primitives/keys/key-record.ts';
+import { isAbility } from '../primitives/keys/restrictions.ts';
 import { isTooLongToTry } from '../primitives/keys/trial.ts';
 import { groupBy } from '../primitives/lists-by-key.ts';
 import { SamePaths } from '../primitives/storage/same-path.ts';
 import { rollbacksOf } from '../records/ledger/way-back.ts';
 import { inputsFor } from '../records/plans/decision.ts';
 import { namedSuccessorIn, preparedCellIn } from '../records/plans/key-list.ts';
-import type { PlanItem } from '../records/plans/model.ts';
+import { isEscrow, type PlanItem } from '../records/plans/model.ts';
 import { type Draft, newDraft } from './draft.ts';
 import { gateFindings, noteRefutation, withNamesakeJudged } from './retirement/gate-findings.ts';
 import { insteadOfWeakCopy } from './retirement/switched-off-keys.ts';
@@ -579,8 +581,9 @@ async function noteDifferences(
   step: Step,
   drafts: readonly Draft[],
   calls: readonly Record<string, unknown>[],
-  { targets, playbook, namesDifferences }: PreviewContext,
+  context: PreviewContext,
 ): Promise<void> {
+  const { targets, playbook, namesDifferences } = context;
   const { effect, establishes } = step.spec;
   const isCopying = effect === 'create' ? isKept(step, playbook) : effect === 'change' && establishes !== undefined;
   // A key that is on the target already keeps its attributes, but it may still get its certificates.
@@ -594,7 +597,10 @@ async function noteDifferences(
     step.action,
     asked.map(({ call }) => call),
   );
-  for (const [at, { draft }] of asked.entries()) draft.differences = [...draft.differences, ...(answers?.[at] ?? [])];
+  // No application uses an escrow copy, so the gate asks for none of its abilities, such as domains.
+  const counts = ({ attribute }: Difference): boolean => !isEscrow(context) || !isAbility(attribute);
+  for (const [at, { draft }] of asked.entries())
+    draft.differences = [...draft.differences, ...(answers?.[at] ?? []).filter(counts)];
 }
 
 function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook): void {

@@ -6,6 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { decodeDeviceLog } from '../../src/adapters/yubihsm/commands/audit-log.ts';
 import { OPTION } from '../../src/adapters/yubihsm/commands/device.ts';
 import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';
+import { CAPABILITY_NAMES } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { COMMAND } from '../../src/adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import type { CheckDocument, MigrationDocument } from '../../src/operations/report/documents.ts';
@@ -27,6 +28,7 @@ import {
   WITHOUT_SWITCH_OFF,
 } from '../support/yubihsm/working-keys.ts';
 import { loginAs, withId } from '../support/yubihsm/yubihsm-device-client.ts';
+import { putLoginKey } from '../support/yubihsm/yubihsm-login-key.ts';
 
 const DAY_MS = 86_400_000;
 const KMS = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
@@ -163,6 +165,14 @@ test('a YubiHSM goes to AWS KMS by following the screens, and an application tha
 });
 
 describe('narrow capabilities and domains', () => {
+  /** Gives the device a second login that has only domain 1, and uses that login from now on. */
+  async function narrowLogin(fixture: MigrationFixture, device: string): Promise<void> {
+    const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 1 };
+    await putLoginKey(join(fixture.dir, 'simulated', device), rights);
+    const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+    fixture.write('devices.yaml', devices.replace(`simulated/${device}`, '$&, authentication-key: "0002"'));
+  }
+
   test('a copy that arrived without a restriction gets the offer of a consent, with its lost uses', async () => {
     const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm'));
     const [command, key] = aSigner('attest', SIGNER_ID);
@@ -189,6 +199,18 @@ describe('narrow capabilities and domains', () => {
     expect(screen).toMatch(/keys: \[agree\]\s+# allow-lost: "derive,purpose"/);
     expect(screen).toMatch(/keys: \[attest\]\s+# allow-lost: "purpose"/);
     expect(screen).not.toContain('disposition: destroy');
+  });
+
+  test('the plan does not say that the domains of an escrow copy keep the old key', async () => {
+    const devices = simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm');
+    const fixture = new MigrationFixture(devices);
+    const [command, key] = aSigner('web', SIGNER_ID);
+    await prepareYubiHsm(fixture, [[command, { ...key, domains: 0b101 }]]);
+    await narrowLogin(fixture, 'spare');
+    fixture.describe('escrow: spare');
+    const screen = await screenOf(fixture, 'migrate', '--dry-run');
+    expect(screen).toContain('1 key will be copied');
+    expect(screen).not.toMatch(/names\s+domains/);
   });
 });
 
