@@ -212,6 +212,17 @@ describe('narrow capabilities and domains', () => {
     expect(screen).toContain('1 key will be copied');
     expect(screen).not.toMatch(/names\s+domains/);
   });
+
+  test('a key that the login of step 3 cannot see is not reported as missing on the target', async () => {
+    const [command, key] = aSigner('web', SIGNER_ID);
+    const fixture = await migrated([[command, { ...key, domains: 0b10 }]]);
+    await fixture.retire(0, 2);
+    await fixture.retire(4, 3, '--skip-wait');
+    await fixture.sign();
+    await narrowLogin(fixture, 'source');
+    await fixture.retire(1, 3);
+    expect(await screenOf(fixture, 'overview')).toContain('1 key could not be destroyed.');
+  });
 });
 
 describe('the consent and the statement', () => {

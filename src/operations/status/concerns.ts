@@ -16,6 +16,7 @@ import type { Opener } from '../../records/ledger/folders.ts';
 import { type Ledger, manifestsIn, type ReadDevice } from '../../records/ledger/ledger.ts';
 import { outranks } from '../../records/order/moment.ts';
 import { migrationOf } from '../../records/plans/model.ts';
+import { workOf } from '../../records/plans/work.ts';
 import { type Concern, form, labelsOf } from './concern.ts';
 import type { KnownRuns } from './known-runs.ts';
 import { PLAYBOOK_REMEDIES, type PlaybookRemedy } from './playbook-remedies.ts';
@@ -224,8 +225,12 @@ function failures({ records }: KnownRuns, failed: readonly Failure[], noun: 'key
   return [...groupBy(failed, ({ run }) => run)].map(([run, all]) => {
     const record = records.find((each) => each.run === run);
     const canRetry = record?.isOver === true && retryable(record) > 0;
+    const work = record && workOf(record.plan);
     return {
-      text: `${keys(all.length, noun)} failed or ${form(all, 'is', 'are')} missing on the target. Do not rely on ${form(all, 'it', 'them')}.`,
+      text:
+        work?.undoes === 'usage'
+          ? `${keys(all.length)} could not be ${work.verbs.not}.`
+          : `${keys(all.length, noun)} failed or ${form(all, 'is', 'are')} missing on the target. Do not rely on ${form(all, 'it', 'them')}.`,
       keys: all.map(({ label }) => label).sort(),
       command: canRetry ? `retry ${run}` : `status ${run} --items`,
       turn: 'now',
