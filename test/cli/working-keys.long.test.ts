@@ -6,6 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { decodeDeviceLog } from '../../src/adapters/yubihsm/commands/audit-log.ts';
 import { OPTION } from '../../src/adapters/yubihsm/commands/device.ts';
 import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';
+import { CAPABILITY_NAMES } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { COMMAND } from '../../src/adapters/yubihsm/wire/frame.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import type { CheckDocument, MigrationDocument } from '../../src/operations/report/documents.ts';
@@ -27,8 +28,10 @@ import {
   WITHOUT_SWITCH_OFF,
 } from '../support/yubihsm/working-keys.ts';
 import { loginAs, withId } from '../support/yubihsm/yubihsm-device-client.ts';
+import { putLoginKey } from '../support/yubihsm/yubihsm-login-key.ts';
 
 const DAY_MS = 86_400_000;
+const KMS = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
 const OTHER_ID = 0x0101;
 const STEP_2 = 'retire-keys-2-stop-decrypting.yaml';
 const shipped = (name: string): string => readFileSync(new URL(`../../playbooks/${name}`, import.meta.url), 'utf8');
@@ -81,8 +84,7 @@ async function destroy(fixture: MigrationFixture, code = 0): Promise<MigrationDo
 const CALLED_OFF = /(?<!cannot be )switched off|no longer decrypt|stopped encrypting/i;
 
 test('a YubiHSM goes to AWS KMS by following the screens, and an application that signs keeps its key', async () => {
-  const kms = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
-  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + kms + simulated('spare', 'yubihsm'));
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm'));
   await prepareYubiHsm(fixture, [...SIGNERS, aSigner('releases', 0x0102, false)]);
   const screens: string[] = [];
   const type = async (...args: readonly string[]): Promise<string> => {
@@ -160,6 +162,67 @@ test('a YubiHSM goes to AWS KMS by following the screens, and an application tha
   expect(page).toMatch(/Switched off<\/b> <strong>0<.*Stated to be unused<\/b> <strong>3</s);
   expect(page).toContain('no application has used them since Monday, says Anna');
   expect(screens.filter((each) => CALLED_OFF.test(each))).toEqual([]);
+});
+
+describe('narrow capabilities and domains', () => {
+  /** Gives the device a second login that has only domain 1, and uses that login from now on. */
+  async function narrowLogin(fixture: MigrationFixture, device: string): Promise<void> {
+    const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 1 };
+    await putLoginKey(join(fixture.dir, 'simulated', device), rights);
+    const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
+    fixture.write('devices.yaml', devices.replace(`simulated/${device}`, '$&, authentication-key: "0002"'));
+  }
+
+  test('a copy that arrived without a restriction gets the offer of a consent, with its lost uses', async () => {
+    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm'));
+    const [command, key] = aSigner('attest', SIGNER_ID);
+    const can = ['sign-attestation-certificate', 'exportable-under-wrap'] as const;
+    await prepareYubiHsm(fixture, [
+      [command, { ...key, can }],
+      [command, { ...key, id: OTHER_ID, label: 'agree', can: [...can, 'derive-ecdh'] }],
+    ]);
+    await fixture.json(
+      0,
+      'run',
+      'to-kms',
+      '--yes',
+      '--home',
+      'other',
+      '-i',
+      'allow_lost=purpose',
+      '-i',
+      'usage=SIGN_VERIFY',
+    );
+    fixture.describe('escrow: spare');
+    await fixture.keyferry('migrate', '--yes');
+    const screen = await screenOf(fixture, 'check');
+    expect(screen).toMatch(/keys: \[agree\]\s+# allow-lost: "derive,purpose"/);
+    expect(screen).toMatch(/keys: \[attest\]\s+# allow-lost: "purpose"/);
+    expect(screen).not.toContain('disposition: destroy');
+  });
+
+  test('the plan does not say that the domains of an escrow copy keep the old key', async () => {
+    const devices = simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm');
+    const fixture = new MigrationFixture(devices);
+    const [command, key] = aSigner('web', SIGNER_ID);
+    await prepareYubiHsm(fixture, [[command, { ...key, domains: 0b101 }]]);
+    await narrowLogin(fixture, 'spare');
+    fixture.describe('escrow: spare');
+    const screen = await screenOf(fixture, 'migrate', '--dry-run');
+    expect(screen).toContain('1 key will be copied');
+    expect(screen).not.toMatch(/names\s+domains/);
+  });
+
+  test('a key that the login of step 3 cannot see is not reported as missing on the target', async () => {
+    const [command, key] = aSigner('web', SIGNER_ID);
+    const fixture = await migrated([[command, { ...key, domains: 0b10 }]]);
+    await fixture.retire(0, 2);
+    await fixture.retire(4, 3, '--skip-wait');
+    await fixture.sign();
+    await narrowLogin(fixture, 'source');
+    await fixture.retire(1, 3);
+    expect(await screenOf(fixture, 'overview')).toContain('1 key could not be destroyed.');
+  });
 });
 
 describe('the consent and the statement', () => {
