@@ -178,12 +178,19 @@ test('migrate refuses exactly those inputs that no stage would pass on', async (
     });
 });
 
-test('the listed file of a key that stays behind blocks nothing when the old device can go', async () => {
+// The second key is still needed, because nothing shows that the skipped file is not under that key.
+test.each([
+  [1, 0],
+  [2, 4],
+])('among %i listed files, the one of a key that stays behind blocks no cut-over', async (count, exitCode) => {
   const fixture = new MigrationFixture();
-  await fixture.fill('fixed-', 1, { isExportable: false });
-  await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', '1');
+  await fixture.fill('fixed-', count, { isExportable: false });
+  await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', `${count}`);
   fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Anna,nobody needs its data\n');
-  fixture.describe('data: data/files.csv\nleave: leave.csv');
-  const { check, runs } = await fixture.migrate(0, '--allow-plaintext', '--cut-over');
-  expect([runs, check?.canGo, check?.notes.join()]).toEqual([[], true, expect.stringContaining('sample-1.bin')]);
+  fixture.describe('data: data/files.csv\nleave: leave.csv\ninputs: { elsewhere: "nothing, says Anna" }');
+  const { stages } = await fixture.migrate(exitCode, '--allow-plaintext', '--cut-over');
+  expect(stages.find(({ stage }) => stage === 'cut-over')).toMatchObject({
+    summary: { move: count - 1, block: 0 },
+    skipped: [{ examples: ['sample-1.bin'], causes: ['left-key'] }],
+  });
 });

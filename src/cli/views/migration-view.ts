@@ -149,13 +149,16 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
   return [...new Set(lines)];
 }
 
-/** Only a change of the playbook brings these items further. */
-const skippedLines = ({ stages }: MigrationDocument, styles: Styles): string[] =>
-  stages.flatMap(({ skipped, noun }) =>
-    skipped
-      .filter(({ causes }) => causes?.includes('work-left-out'))
-      .map((group) => `${styles.yellow('Skipped:')} ${escapeControls(groupText(group, noun))}`),
-  );
+/** Only a change of the playbook or of a decision brings these items further. */
+const skippedLines = ({ stages }: MigrationDocument, styles: Styles): string[] => [
+  ...new Set(
+    stages.flatMap(({ skipped, noun }) =>
+      skipped
+        .filter(({ causes }) => causes?.some((code) => code === 'work-left-out' || code === 'left-key'))
+        .map((group) => `${styles.yellow('Skipped:')} ${escapeControls(groupText(group, noun))}`),
+    ),
+  ),
+];
 
 const appearedLines = ({ appeared = [] }: MigrationDocument, styles: Styles): string[] =>
   appeared.map((group) => `${styles.yellow('Not touched:')} ${escapeControls(groupText(group, 'item'))}`);

@@ -7,7 +7,6 @@ import type { Plan, PlanHead } from '../../records/plans/model.ts';
 import type { StageDocument } from '../report/documents.ts';
 import type { EarlierPlan } from '../runs/ready-run.ts';
 import type { FoundStages } from './find-stages.ts';
-import { blocksOnlyLeftFiles } from './left-files.ts';
 import type { OpenMigration } from './progress.ts';
 import {
   canStart,
@@ -43,8 +42,6 @@ export class PlannedStages {
   readonly forgottenCutOvers = new Set<string>();
   /** See `ReadStage.certified`. */
   readonly certified = new Set<string>();
-  /** The stages whose blocks concern only objects of the old device, or the files of keys that stay behind. */
-  readonly #settledByCheck = new Set<Stage>();
   readonly #heads: PlanHead[] = [];
   /** Only the first stage can reuse its plan. Its run changes the devices, so the later stages are planned again. */
   #first: { readonly stage: Stage; readonly earlier: EarlierPlan } | undefined;
@@ -111,8 +108,6 @@ export class PlannedStages {
     const status = this.#withLater(stage, alone);
     this.#plans.set(stage, { status, document });
     this.#heads.push(read.plan.head);
-    if (bringsObjects(stage.name) || (known && blocksOnlyLeftFiles(read.plan, this.#work.surveyed.leftNames)))
-      this.#settledByCheck.add(stage);
     if (stage.name === 'cut-over' && known) {
       this.#unrecorded.set(stage, await countUnrecorded(read.plan, stage, known));
       for (const path of forgottenCutOversIn(read.plan, known)) this.forgottenCutOvers.add(path);
@@ -203,7 +198,7 @@ export class PlannedStages {
   dropNeedlessBlocks(): readonly string[] {
     const notes: string[] = [];
     for (const [stage, { status, document }] of this.#plans) {
-      if (!this.#settledByCheck.has(stage) || !isBlocked(status) || status.hasMissing) continue;
+      if (!bringsObjects(stage.name) || !isBlocked(status) || status.hasMissing) continue;
       const { block, skip } = status.summary;
       const summary = { ...status.summary, block: 0, skip: skip + block };
       const reasons = [

@@ -35,6 +35,7 @@ import { bindPlaybook } from '../runs/bound-playbook.ts';
 import { type EarlierPlan, planFor, withNewPlan } from '../runs/ready-run.ts';
 import { start } from '../runs/start-run.ts';
 import type { Task } from '../status/tasks.ts';
+import { skippingLeftFiles } from './left-files.ts';
 import { type StageStatus, stageStatus } from './stage-status.ts';
 import type { Work } from './work.ts';
 
@@ -105,7 +106,7 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
     keepsKeysOn: isRetiring(name) ? undefined : migration.from,
     statement: statementIn(givenInputs(work)),
     hasNewNames: name === 'move' && (work.surveyed?.hasGoneKeys === true || (await hasNewNames(migration))),
-    hold: name === 'move' ? work.escrowGaps?.hold : undefined,
+    hold: name === 'move' ? work.escrowGaps?.hold : skippingLeftFiles(work.surveyed?.leftNames),
     certificates,
     fingerprint: true,
     // `--expect-digest` applies to the plan of the whole migration, and not to the plan of a stage.

@@ -24,6 +24,6 @@ export interface Work {
   readonly follow: Follow;
   /** Only if the migration has an escrow device. */
   readonly escrowGaps?: EscrowGaps | undefined;
-  /** `hasGoneKeys`: the survey has missed a key that runs have worked on. */
-  readonly surveyed?: { readonly hasGoneKeys?: boolean };
+  /** `hasGoneKeys`: the survey has missed a key that runs have worked on. `leftNames`: see `namesOfLeftKeys`. */
+  readonly surveyed?: { readonly hasGoneKeys?: boolean; readonly leftNames?: ReadonlySet<string> };
 }

@@ -11,6 +11,7 @@ export interface ItemCause {
     | NonNullable<Finding['cause']>
     | keyof typeof SKIP_REASONS
     | 'work-left-out'
+    | 'left-key'
     | 'name-taken'
     | 'refused-kind';
   /** The values that would settle the cause; see `Finding.values`. */
