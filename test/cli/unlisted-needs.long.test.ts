@@ -106,6 +106,16 @@ test('a general statement covers no later key, until it is written again in othe
   await fixture.migrate(0);
 });
 
+test('a statement covers no key that appears between a saved plan and its run', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('early-', 1, HELD);
+  fixture.describe(`inputs: { ${STATED} }`);
+  await fixture.json(0, 'migrate', '--out', 'saved.plan');
+  await fixture.fill('late-', 1, HELD);
+  await fixture.migrate(4, 'saved.plan');
+  expect((await fixture.migrate(4)).check?.counts).toEqual({ replaced: 1, 'open-data': 1 });
+});
+
 test('the row of a later key speaks for it, even in the words of the general statement', async () => {
   const fixture = await withLateKey();
   fixture.write('keys.csv', 'label,elsewhere\nearly-0001,\nmovable-0001,\nlate-0001,"nothing, says Anna"\n');

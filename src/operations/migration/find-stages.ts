@@ -83,6 +83,8 @@ export async function findKeyStages(
   witness?: {
     surveyed(keys: readonly SurveyedKey[], listed: FoundStages['listed'], names: Ledger['names']): void | Promise<void>;
     readonly appeared?: readonly Explained[];
+    /** True if the plan can be run days later. Its statements then cover only the keys that exist now. */
+    readonly isForFile?: boolean;
   },
 ): Promise<FoundStages> {
   const { migration, options } = work;
@@ -101,6 +103,7 @@ export async function findKeyStages(
   const followed = await followedBy(work, ledger);
   const old = { name: migration.from, serial, keys: records, otherObjects: () => loneObjects(work) };
   const trustNotes = await requireDecisions(followed.choices, old, ledger);
+  if (witness?.isForFile) await ledger.bindStatements(options.home, old, [followed.choices.statement]);
   const routed = await routeKeys(work, survey, { ledger, leave });
   const { listed, isNeeded, chosen, routes, obstacles } = routed;
   await witness?.surveyed(survey.keys, listed, ledger.names);

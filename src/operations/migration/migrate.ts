@@ -97,8 +97,8 @@ async function planRunAndCheck(command: Command): Promise<Ending> {
   runs.push(...resumed);
   if (runs.some(({ state }) => !isOver(state))) return endingOf(command, {});
 
-  const isForApprovers = options.out !== undefined && work.migration.approval !== undefined;
-  const draft = await planMigration(work, options, { saved, isSaving: isSaving(options), isForApprovers });
+  const isForFile = options.out !== undefined;
+  const draft = await planMigration(work, options, { saved, isSaving: isSaving(options), isForFile });
   const signatures = await missingSignatures(draft);
   if (options.dryRun) return await endWithPlan(command, draft, signatures);
   // Nobody is asked to confirm a plan that still lacks its signatures.

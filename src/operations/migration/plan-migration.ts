@@ -27,8 +27,8 @@ interface Sources {
   readonly saved: SavedPlan | undefined;
   /** True if the command writes or shows the whole plan, and runs nothing. */
   readonly isSaving: boolean;
-  /** True if it writes the plan to a file that approvers will sign. */
-  readonly isForApprovers: boolean;
+  /** True if it writes the plan to a file. */
+  readonly isForFile: boolean;
 }
 
 export async function planMigration(
@@ -44,13 +44,14 @@ export async function planMigration(
   const since = options.dryRun ? null : await markClaims(options.home);
   const found = await findKeyStages(work, leave, {
     appeared: saved?.appeared,
+    isForFile: sources.isForFile,
     surveyed(keys, listed, names) {
       if (leave !== null) work.surveyed.leftNames = namesOfLeftKeys(keys, leave, names);
       return (saved ?? file)?.surveyed(keys, listed, names);
     },
   });
   const expectsCertificates = found.foreseen.some(({ kind }) => isAboutCertificates(kind));
-  const isAwaiting = sources.isForApprovers && expectsCertificates;
+  const isAwaiting = sources.isForFile && work.migration.approval !== undefined && expectsCertificates;
   const stages = (await saved?.stages(work, found.unplanned)) ?? [
     ...found.stages,
     ...(await objectStages(work, found)),
