@@ -72,6 +72,18 @@ test('a copy that lacks a domain keeps the old key until that is accepted', asyn
   await fixture.migrate(0);
 });
 
+test('a key outside the domains of the login gets no offer of the input, which would change the other keys', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm', LOGIN));
+  const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 0b11 };
+  await putLoginKey(join(fixture.dir, 'simulated/target'), rights);
+  const [command, key] = aSigner('web', 1, true);
+  await asAdministrator(fixture, (client) => client.create(command, { ...key, domains: 0b1000 }));
+  describe(fixture);
+  const { code, stdout } = await fixture.keyferry('migrate', '--yes');
+  expect([code, stdout.includes('domains: "1"'), domainsOnTarget(fixture)]).toEqual([3, false, []]);
+  expect(stdout).toMatch(/in\s+domain\s+4/);
+});
+
 test('a successor that would lack a domain is blocked until that is accepted', async () => {
   const fixture = await withNarrowLogin('yubihsm', false);
   fixture.describe(`${trusting('web')}\ninputs: { ${INPUTS} }`);

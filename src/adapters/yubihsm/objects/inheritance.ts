@@ -27,11 +27,13 @@ export interface Inheriting {
   readonly 'allow-lost'?: string | undefined;
 }
 
+const oldDomains = ({ like, 'wrapped-key': wrapped }: Inheriting): number =>
+  rightsFromText(wrapped?.payload?.rights ?? like?.record?.rights)?.domains ?? 0;
+
 /** Returns 0 if neither the playbook nor the old key names a domain that this login can give. */
-function namedDomains({ authority }: YubiHsm, { like, domains = '', 'wrapped-key': wrapped }: Inheriting): number {
-  if (domains === 'all') return authority.domains;
-  const old = rightsFromText(wrapped?.payload?.rights ?? like?.record?.rights);
-  return domainsMask(domains) ?? (old?.domains ?? 0) & authority.domains;
+function namedDomains({ authority }: YubiHsm, args: Inheriting): number {
+  if (args.domains === 'all') return authority.domains;
+  return domainsMask(args.domains ?? '') ?? oldDomains(args) & authority.domains;
 }
 
 export const inheritedDomains = (hsm: YubiHsm, args: Inheriting): number =>
@@ -41,6 +43,11 @@ export const inheritedDomains = (hsm: YubiHsm, args: Inheriting): number =>
 function domainQuestion(hsm: YubiHsm, args: Inheriting): Finding | null {
   const values = domainsText(hsm.authority.domains).split(',');
   if (values.length === 1 || namedDomains(hsm, args) !== 0) return null;
+  // The input `domains` is no answer for one key of a YubiHSM, because it replaces the domains of all the others too.
+  if (oldDomains(args) !== 0) {
+    const way = 'use a login that is, or move this key in a wave of its own, with -i domains';
+    return block(`it is in domain ${domainsText(oldDomains(args))}, and the login of ${hsm.name} is not; ${way}`);
+  }
   const fact = `the login of ${hsm.name} has ${values.length} domains, and every application in a domain of the new key can use it`;
   return {
     ...block(`${fact}; name those of its applications, for example with -i domains=${values[0]}`),
