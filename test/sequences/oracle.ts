@@ -97,14 +97,14 @@ interface Question {
   readonly isDiscarded?: boolean;
 }
 
-/** Returns the keys that applications can use. An escrow device only keeps material. */
+/** Returns the keys that applications can use. In a migration, the spare HSM only keeps material. */
 const serving = ({ history }: Fixture, { target, spare }: Truth): readonly DeviceKey[] =>
-  history.papers?.hasEscrow ? target : [...target, ...spare];
+  history.papers ? target : [...target, ...spare];
 
 /** Says why applications have no other key in the place of this old one: neither a copy nor its own successor. */
 function whyNeeded(fixture: Fixture, truth: Truth, old: DeviceKey, question: Question): string | null {
-  const { target, spare } = truth;
   const { uses, successors, confirmedAt, now, papers } = fixture.history;
+  const [target, spare] = [truth.target, papers && !papers.hasEscrow ? [] : truth.spare];
   const confirmed = confirmedAt.get(old.material);
   const isConfirmed = confirmed !== undefined && (!question.isGoing || now - confirmed <= RECEIPT_MS);
   if (fixture.theme.hasTwoSites && isConfirmed) return null;

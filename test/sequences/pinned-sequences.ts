@@ -294,6 +294,13 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
 /** At the end of these sequences, the screens have contradicted each other, or have led in a circle. */
 export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] = [
   {
+    name: 'a spare HSM has the second copy, and the migration does not name it',
+    theme: 'to-kms',
+    victim: 'kek',
+    start: 1,
+    steps: ['migrate --allow-plaintext --cut-over', 'spare true', 'check', 'retire 1'],
+  },
+  {
     name: 'a backup has given the old keys their uses back',
     theme: 'files',
     victim: 'aes',

@@ -131,7 +131,12 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a non-exportable copy on a spare HSM ends the need of AWS KMS',
     replacements: [[IMPORTS, 'if (copy.record.exportable)', "if (copy.holder.settings.adapter !== 'kms')"]],
-    sequence: { theme: 'to-kms', victim: 'kek', start: 1, steps: ['spare false', 'check'] },
+    sequence: {
+      theme: 'to-kms',
+      victim: 'kek',
+      start: 1,
+      steps: ['spare false', 'edit escrow add', 'edit consent add wrap,unwrap', 'check'],
+    },
     violation: /^false-clearance: .* no copy can give its material to AWS KMS/,
   },
   {

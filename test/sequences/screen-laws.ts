@@ -6,8 +6,6 @@ import { SAVED_PLAN } from './saved-plan.ts';
 const DONE = 0;
 const BLOCKED = 3;
 const STILL_NEEDED = 5;
-/** `check` opens a spare HSM that the migration does not name, and `retire` does not. Only its block has this task. */
-const ASKS_FOR_ESCROW = 'with escrow in the migration';
 
 export interface Exchange {
   readonly args: readonly string[];
@@ -41,7 +39,7 @@ function contradictsExitCode({ args: [command, subject], said: { code, stdout, j
 async function isCircle({ args, said, hasChanged, readOverview }: Exchange): Promise<boolean> {
   const isWork = (args[0] === 'migrate' || args[0] === 'retire') && args.includes('--yes');
   if (!isWork || hasChanged || (said.code !== DONE && said.code !== BLOCKED)) return false;
-  if (!isRepetition(nextOf(said), args) || said.stdout.includes(ASKS_FOR_ESCROW)) return false;
+  if (!isRepetition(nextOf(said), args)) return false;
   const { openWork = [] } = (said.json.state === undefined ? await readOverview() : said).json;
   return !(openWork as readonly OpenTask[]).some(({ isDue, who }) => isDue && who !== 'keyferry');
 }

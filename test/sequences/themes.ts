@@ -216,13 +216,13 @@ const TABLE = {
     migration: { from: 'pkcs11', to: 'yubihsm', edits: ['edit statement add'] },
     recipe: ['migrate', CONSENT, ...RETIREMENT],
   },
-  // No key goes without `escrow`, because AWS KMS may need its material again. Only `check` counts the spare HSM.
+  // No key goes without `escrow`, because AWS KMS may need its material again. The spare HSM must be named there.
   'to-kms': {
     keys: ['kek', 'ec'],
     dataKey: 'kek',
     victims: ['kek', 'ec'],
     migration: { from: 'pkcs11', to: 'kms', edits: ['edit statement add'] },
-    recipe: ['migrate', 'spare true', 'check', 'retire 1'],
+    recipe: ['migrate', 'spare true', 'check', 'edit escrow add', CONSENT, 'retire 1'],
   },
   escrow: {
     keys: ['kek', 'ec'],

@@ -94,7 +94,9 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const request = { old: [old], ledger, known: file.devices, open, fileStates };
     const { escrows, readers, ...all } = await withReaders(caller, await withEscrows(caller, opened, request), request);
     opened = all;
-    const serials = sparesOf(old, ledger, escrows);
+    const isOfMigration = migration?.choices !== undefined && names.others.join() === migration.choices.to;
+    // The runs of a migration open only the devices that it names, so its check must not rely on another one.
+    const serials = isOfMigration ? new Set<string>() : sparesOf(old, ledger, escrows);
     opened = await withDevicesBySerial(caller, opened, { serials, known: file.devices, open });
     const spares = [...opened.devices.values()].filter(({ role }) => !settings.has(role));
     // Only the decisions of --leave are remembered. Those of a migration end when it no longer names their list.
@@ -121,7 +123,6 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const { close } = opened;
     opened = { ...opened, close: async () => undefined };
     await close();
-    const isOfMigration = migration?.choices !== undefined && names.others.join() === migration.choices.to;
     const own = await withObstacles(caller, judged, {
       ...options,
       ledger,
