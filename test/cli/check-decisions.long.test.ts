@@ -255,3 +255,14 @@ test('a YubiHSM is not cleared for a login that lacks domains, until a decision 
   expect(await findings(fixture, 5)).toMatchObject({ hidden: 1 });
   expect(await findings(fixture, 5, ...LEAVING)).toMatchObject({ hidden: 1 });
 });
+
+test('an entry about hidden domains is no mistake when a login with all domains takes over', async () => {
+  const { fixture, logIn } = await aYubiHsm(0xfff9);
+  const entry = 'keys: [hidden domains], disposition: leave, decided-by: Anna Berg, decision-reason: other teams';
+  fixture.describe(`decisions: [{ ${entry} }]`);
+  logIn(0xfff9);
+  expect(await check(fixture, 5)).toMatchObject({ complete: false });
+  // The factory's authentication key has this id, and all domains.
+  logIn(1);
+  for (const _check of [1, 2]) expect(await check(fixture, 5)).toMatchObject({ complete: true });
+});

@@ -227,6 +227,19 @@ describe('a disposition', () => {
     expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
   });
 
+  test('is announced only for the keys that it covers, and move promises no successor', async () => {
+    const fixture = await mixed();
+    const lines = entries(`wave: 1, disposition: destroy, ${JUNK}`, 'wave: 2, disposition: move');
+    fixture.describe(`keys: keys.csv\n${lines}`);
+    fixture.write('keys.csv', 'label,wave\nfree-0001,1\nbound-0001,2\n');
+    await findings(fixture);
+    fixture.write('keys.csv', 'label,wave\nfree-0001,1\nfree-0002,1\nbound-0001,2\n');
+    const { stdout, stderr } = await fixture.keyferry('migrate', '--dry-run');
+    const screen = (stdout + stderr).replaceAll(/\s+/g, ' ');
+    expect(screen).toContain('1 key will get no copy, and will be destroyed by retire: free-0001 (aes-256).');
+    expect(screen).toMatch(/Stays on source: 1 key \(bound-0001\): its disposition is move, so it gets no successor/);
+  });
+
   test('that comes too late deletes nothing, and keeps the old key', async () => {
     const fixture = await mixed();
     const stated = `inputs: { elsewhere: "${SAID}" }\n`;
@@ -336,6 +349,27 @@ describe('the disposition destroy', () => {
     fixture.write('keys.csv', list);
     await atDay(31, () => fixture.keyferry('retire', '--step', '3', '--yes'));
     expect(await fixture.labels('source')).toContain('tmp-0001');
+  });
+
+  test.each([
+    ['an entry', `${entries(DESTROY, TRUST, `keys: [kept-001], disposition: leave, ${JUNK}`)}`, 'migration.yaml:10'],
+    ['a row', `leave: leave.csv\n${entries(DESTROY, TRUST)}`, 'leave.csv:2'],
+  ])('destroys nothing while %s mistypes a key that is to stay', async (_name, lines, place) => {
+    const fixture = await signed();
+    fixture.describe(STATED + lines);
+    fixture.write('leave.csv', 'label,by,reason\nkept-001,Anna,the shop still needs it\n');
+    await atDay(31, async () => {
+      for (const command of [
+        ['retire', '--step', '3', '--yes'],
+        ['resume', 'latest'],
+      ])
+        expect(await refusal(fixture, ...command)).toContain(`${place} (kept-001). Nothing was done.`);
+      expect(await fixture.labels('source')).toHaveLength(3);
+      fixture.describe(STATED + lines.replace('kept-001', 'kept-0001'));
+      fixture.write('leave.csv', 'label,by,reason\nkept-0001,Anna,the shop still needs it\n');
+      await fixture.keyferry('retire', '--step', '3', '--yes');
+    });
+    expect(await fixture.labels('source')).toEqual(['kept-0001']);
   });
 
   test('does not cover a key that its owner gets later, and gives no playbook a consent', async () => {

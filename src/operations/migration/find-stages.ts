@@ -22,12 +22,12 @@ import type { LeaveList } from '../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../records/ledger/ledger.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
 import { refuseSwappedDevices, requireOtherDevices } from '../devices/swapped-devices.ts';
+import { requireDecisions } from '../project/decision-mistakes.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
 import { sharedLabelsOf } from '../status/followed-migration.ts';
 import type { Task } from '../status/tasks.ts';
 import { chooseRoutes, movesAsSurveyed, type Route, type Routes, stageFor } from './choose-route.ts';
 import { cloningNotes } from './cloned-keys.ts';
-import { requireDecisions } from './decision-mistakes.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { foreseenTasks } from './foresight.ts';
 import { isChosenBy, SeenVersions, versionsAlong } from './key-versions.ts';
@@ -110,7 +110,8 @@ export async function findKeyStages(
   const own = records.filter(({ locator }) => listed?.has(locatorName(locator)) !== false);
   const leftKeys = leave && leftKeysNotice(options.wave === undefined ? records : own, leave, migration.leave ?? '');
   if (leftKeys) await work.caller.notice(leftKeys);
-  for (const note of leave?.decided ? dispositionNotices(own, leave, migration.from) : [])
+  const decided = leave?.decided ? own.filter((key) => !ledger.isLaterThanDisposition(key)) : [];
+  for (const note of leave === null ? [] : dispositionNotices(decided, leave, migration.from))
     await work.caller.notice(note);
   // A command that goes on has these notes in its check.
   if (options.dryRun)
@@ -128,7 +129,10 @@ export async function findKeyStages(
   const unplanned = new Map<string, Explained>();
   for (const [{ record, route: surveyed, reason }, route] of routes)
     if (route.kind !== 'nothing' && surveyed !== 'nothing')
-      unplanned.set(keptName(record.locator), { label: shownName(record), reason });
+      unplanned.set(keptName(record.locator), {
+        label: shownName(record),
+        reason: route.kind === 'none' ? route.reason : reason,
+      });
   const laterKeys = options.wave === undefined ? [] : survey.keys.filter((key) => !routes.has(key));
   for (const key of laterKeys) if (movesAsSurveyed(key, ledger)) obstacles.noteRoute(keptName(key.record.locator));
   const manifests = new Map<StageName, ListedManifest>();

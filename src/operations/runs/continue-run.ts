@@ -7,6 +7,7 @@ import { relative } from 'node:path';
 import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
 import { usedObjects } from '../../plan/steps/device-use.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
+import { isRetiring } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { openHome } from '../../primitives/storage/home.ts';
 import { currentApprovals, hasLeft, readApprovals } from '../../records/approvals/state.ts';
@@ -16,10 +17,11 @@ import type { OwnedRun } from '../../records/journal/owned-run.ts';
 import { openRunStore } from '../../records/journal/run-store.ts';
 import { sharedFile } from '../../records/journal/shared-file.ts';
 import { writesIntoFolder } from '../../records/plans/facts.ts';
-import { migrationOf, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
+import { migrationOf, type PlanHead, type PlanItem, stageOf } from '../../records/plans/model.ts';
 import { devicesToUndo } from '../../records/plans/work.ts';
 import type { ResumeOptions, RunResult } from '../../workflows/engine.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
+import { requireKnownNames } from '../project/decision-mistakes.ts';
 import { laterCopies } from '../project/key-history.ts';
 import { packageVersion } from '../project/package-files.ts';
 import { recordOf, withDevicesOf } from '../project/read-run.ts';
@@ -151,6 +153,7 @@ export async function takeRun<Result>(
       if (!isUndoing) await requireNoLeak(bound, itemsOf(owned, states));
       if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
+      if (isMoving && !isAlone && !isHelp) requireClearDecisions(run, plan, bound);
       await bound.claimItems(() => itemsOf(owned, states), false);
       return await work({
         store,
@@ -211,6 +214,13 @@ function requireMigrations(run: string, plan: PlanHead, { playbook, ledger }: Bo
     `Run ${run} retires keys that the migration ${missing} may still need, and its file is missing here or cannot be read; nothing was done.`,
     { hint: 'Name the place of the file, and then repeat this command: keyferry check --migration FILE' },
   );
+}
+
+function requireClearDecisions(run: string, plan: PlanHead, { playbook, devices, ledger }: BoundPlaybook): void {
+  const choices = ledger.migrations.find(({ name }) => name === migrationOf(plan))?.choices;
+  const old = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
+  if (choices !== undefined && old !== undefined && isRetiring(stageOf(plan)))
+    requireKnownNames(run, choices, old.description.serial, ledger);
 }
 
 /**

@@ -13,7 +13,7 @@ import type { Choices } from '../ledger/current-migration.ts';
 import type { KeyView } from '../ledger/entry.ts';
 import { type Decision, decisionInWords, valueAmong } from '../plans/decision.ts';
 import { namedKey } from '../plans/key-list.ts';
-import type { Selection } from './decisions.ts';
+import type { SelectedObject, Selection } from './decisions.ts';
 
 export type AskedKey = Pick<KeyView, 'locator' | 'kcv' | 'versionOf' | 'versions'>;
 
@@ -23,8 +23,15 @@ const asNamed = ({ name = '', value }: Decision): RowStatement => ({ name, text:
 const readingOf = (decision: Decision): string => `${decision.kind} for the ${decision.group}: ${wordsOf(decision)}`;
 const wordsOf = (decision: Decision): string =>
   decision.by === undefined ? decision.value : decisionInWords(decision);
-const readingOfGroup = (group: string): string => `an entry for the ${group}`;
+const readingOfEntry = ({ group, name }: Selection): string => `an entry for the ${group ?? `name ${name}`}`;
 const readingOfUnused = (text: string): string => `unused: ${text}`;
+
+export interface DeviceContents {
+  readonly serial: string;
+  readonly keys: readonly KeyRecord[];
+  /** The objects that belong to no key. */
+  readonly objects?: readonly SelectedObject[];
+}
 
 interface Records {
   readonly names: Names;
@@ -59,9 +66,9 @@ export class Statements {
     return this.#records.rowStatements.has(asNamed(decision), statedKey(key));
   }
 
-  /** True if the wave or owner of an entry has had keys, whose rows people may have removed since. */
-  hasRecorded({ group }: Selection): boolean {
-    return group !== undefined && Number.isFinite(this.#records.firstReadings.timeOf(readingOfGroup(group)));
+  /** True if an entry has selected rows that people may have removed since, or an object that is no key. */
+  hasRecorded(selection: Selection): boolean {
+    return Number.isFinite(this.#records.firstReadings.timeOf(readingOfEntry(selection)));
   }
 
   /** Returns the decisions about the key that count. A statement counts only if it covers the key. */
@@ -89,7 +96,7 @@ export class Statements {
   /** Binds the statements that are new to the keys that a device has now. `general` are the inputs `elsewhere`. */
   async bind(
     home: string,
-    { serial, keys, rank }: { readonly serial: string; readonly keys: readonly KeyRecord[]; readonly rank: number },
+    { serial, keys, objects = [], rank }: DeviceContents & { readonly rank: number },
     general: readonly (string | undefined)[],
     migrations: readonly Choices[],
   ): Promise<void> {
@@ -98,8 +105,8 @@ export class Statements {
     const named: (readonly [RowStatement, StatedKey])[] = [];
     for (const { decisions } of migrations)
       for (const key of decisions.isEmpty ? [] : keys) {
-        for (const { group } of decisions.selectionsOf(namedKey(key)))
-          if (group !== undefined) readings.set(readingOfGroup(group), []);
+        for (const selection of decisions.selectionsOf(namedKey(key)))
+          if (selection.group !== undefined) readings.set(readingOfEntry(selection), []);
         for (const decision of decisions.about(namedKey(key))) {
           const { kind, group } = decision;
           if (!isBound(decision) || (kind === 'trust-statement' && key.class !== 'private')) continue;
@@ -110,6 +117,10 @@ export class Statements {
           }
         }
       }
+    // The ledger forgets such an object when a check no longer finds it, and its entry must not become a mistake then.
+    for (const { decisions } of migrations)
+      for (const selection of objects.flatMap((object) => decisions.selectionsOf(object)))
+        readings.set(readingOfEntry(selection), []);
     const unused = migrations.map((choices) => choices.unused && readingOfUnused(choices.unused));
     const ofAll = [...general, ...unused].flatMap((statement) => (statement ? [[statement, keys] as const] : []));
     const present = new Map<string, readonly KeyRecord[]>([...ofAll, ...readings]);

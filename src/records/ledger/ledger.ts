@@ -15,7 +15,6 @@ import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
 import { formsOfKey, type Versioned } from '../../primitives/keys/key-name.ts';
 import {
   carriesMark,
-  type KeyRecord,
   type Locator,
   labelHex,
   locatorIn,
@@ -25,7 +24,7 @@ import {
 import { metaTargetOf } from '../../primitives/keys/meta-object.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { acceptedLosses } from '../decisions/decisions.ts';
-import { type AskedKey, Statements } from '../decisions/statements.ts';
+import { type AskedKey, type DeviceContents, Statements } from '../decisions/statements.ts';
 import { FirstReadings } from '../identity/first-reading.ts';
 import { Names, type Rename } from '../identity/names.ts';
 import { KeyObjects } from '../identity/objects.ts';
@@ -389,13 +388,9 @@ export class Ledger {
   }
 
   /** Binds the statements that are new to the keys that a device has now. `general` are the inputs `elsewhere`. */
-  async bindStatements(
-    home: string,
-    { serial, keys }: { readonly serial: string; readonly keys: readonly KeyRecord[] },
-    general: readonly (string | undefined)[],
-  ): Promise<void> {
+  async bindStatements(home: string, device: DeviceContents, general: readonly (string | undefined)[]): Promise<void> {
     const rank = rankOf(this.positions.next());
-    await this.statements.bind(home, { serial, keys, rank }, general, this.consentsOf(serial));
+    await this.statements.bind(home, { ...device, rank }, general, this.consentsOf(device.serial));
   }
 
   noteLoggedStatement(serial: string, statement: LoggedStatement): void {

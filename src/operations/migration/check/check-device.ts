@@ -52,7 +52,7 @@ import { listedRecord } from '../../../records/plans/digest.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { withRetry } from '../../../workflows/calls/retry.ts';
 import { type CallClock, systemClock } from '../../../workflows/clock.ts';
-import { requireDecisions } from '../decision-mistakes.ts';
+import { requireDecisions } from '../../project/decision-mistakes.ts';
 
 export interface CheckOptions {
   readonly old: BoundDevice;
@@ -122,7 +122,8 @@ export async function checkDevice(
   const device = { name: old.settings.name, serial, keys, otherObjects: async () => all };
   const trustNotes = options.choices === undefined ? [] : await requireDecisions(options.choices, device, ledger);
   const statements = [options.consent ?? {}, ...ledger.choicesOf(serial)].map(({ statement }) => statement);
-  await ledger.bindStatements(options.home, device, statements);
+  const unowned = all.filter(({ owners }) => owners.length === 0);
+  await ledger.bindStatements(options.home, { serial, keys, objects: unowned }, statements);
   const certificates = new ObjectsOfKeys(all);
   // A certificate goes with its key even if a row names it. Such a row is no typing mistake, so it counts as used.
   for (const object of all) if (object.owners.length > 0) options.leave?.find(object);

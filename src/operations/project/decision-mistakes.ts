@@ -2,6 +2,7 @@
 import { hasVoidTrust, wasStatedUnused } from '../../gate/assessment/recorded.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { orError } from '../../primitives/errors/or-error.ts';
 import { isStatementKind } from '../../primitives/keys/decision-kinds.ts';
 import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
@@ -32,7 +33,11 @@ export async function requireDecisions(
   old: OldDevice,
   ledger: Ledger,
 ): Promise<readonly string[]> {
-  const idle = await idleSelections(choices.decisions, old, ledger);
+  const unknown = idleSelections(choices.decisions, old, ledger);
+  const isInDoubt = unknown.some(({ isUnderTrust }) => !isUnderTrust);
+  const objects = isInDoubt ? await old.otherObjects() : [];
+  const selecting = new Set(objects.flatMap((object) => choices.decisions.selectionsOf(object)));
+  const idle = unknown.filter((each) => !selecting.has(each));
   const problems = [
     ...idle.filter(({ isUnderTrust }) => !isUnderTrust).map((each) => whyIdle(each, choices, old)),
     ...contradictions(choices.decisions, old.keys, ledger),
@@ -40,7 +45,7 @@ export async function requireDecisions(
   ];
   if (problems.length > 0) {
     const more = problems.length > MAX_NAMED ? [`and ${problems.length - MAX_NAMED} more`] : [];
-    const lines = ['The decisions have mistakes; no run was started.', ...problems.slice(0, MAX_NAMED), ...more];
+    const lines = ['The decisions have mistakes; no new run was started.', ...problems.slice(0, MAX_NAMED), ...more];
     throw new KeyferryError('input-invalid', lines.join('\n  '), { hint: 'Correct them, then repeat the command.' });
   }
   const names = firstNames([...new Set(idle.flatMap(({ name }) => name ?? []))], MAX_NAMED);
@@ -50,7 +55,37 @@ export async function requireDecisions(
   });
 }
 
-async function idleSelections(decisions: Decisions, old: OldDevice, ledger: Ledger): Promise<readonly Selection[]> {
+/**
+ * People may decide to keep a key while its retirement waits for signatures. If they mistype its name, the run must not
+ * go on without their decision. Throws `input-invalid` then. It asks no device, and the signatures stay valid.
+ */
+export function requireKnownNames(run: string, { decisions }: Choices, serial: string, ledger: Ledger): void {
+  const entries = idleSelections(decisions, { serial, keys: [] }, ledger).filter(({ isUnderTrust }) => !isUnderTrust);
+  // The gate keeps every key while the list cannot be read. Migrations of several devices may share one list.
+  const rows = orError(() => {
+    const { leave } = decisions;
+    for (const key of leave?.unused.length ? ledger.whereabouts.keys() : []) leave?.find(namedKey(key));
+    for (const { object } of ledger.objects.values()) leave?.find(object);
+    return leave?.unused ?? [];
+  });
+  const places = [
+    ...entries.map(({ place, name, group }) => `${place} (${name ?? group})`),
+    ...(rows instanceof KeyferryError ? [] : rows),
+  ];
+  if (places.length === 0) return;
+  throw new KeyferryError(
+    'input-invalid',
+    `These decisions name no known object, and may be meant to keep a key of run ${run}: ${firstNames(places, MAX_NAMED)}. Nothing was done.`,
+    { hint: 'Correct or delete them, then repeat the command. If an object is new, first run: keyferry check' },
+  );
+}
+
+/** Returns the entries that select none of these keys, and nothing that the ledger knows of their device. */
+function idleSelections(
+  decisions: Decisions,
+  old: Pick<OldDevice, 'serial' | 'keys'>,
+  ledger: Ledger,
+): readonly Selection[] {
   const idle = new Set(decisions.selections.filter((each) => !ledger.statements.hasRecorded(each)));
   const note = (object: Parameters<Decisions['selectionsOf']>[0]): void => {
     for (const selection of idle.size === 0 ? [] : decisions.selectionsOf(object)) idle.delete(selection);
@@ -60,7 +95,6 @@ async function idleSelections(decisions: Decisions, old: OldDevice, ledger: Ledg
   for (const key of idle.size === 0 ? [] : ledger.whereabouts.keys())
     if (key.locator.serial === old.serial) note(namedKey(key));
   for (const { serial, object } of ledger.objects.values()) if (serial === old.serial) note(object);
-  if ([...idle].some(({ isUnderTrust }) => !isUnderTrust)) for (const object of await old.otherObjects()) note(object);
   return [...idle];
 }
 
