@@ -261,7 +261,7 @@ test('an entry about hidden domains is no mistake when a login with all domains 
   const entry = 'keys: [hidden domains], disposition: leave, decided-by: Anna Berg, decision-reason: other teams';
   fixture.describe(`decisions: [{ ${entry} }]`);
   logIn(0xfff9);
-  expect(await check(fixture, 5)).toMatchObject({ complete: false });
+  expect(await check(fixture, 0)).toMatchObject({ complete: false });
   // The factory's authentication key has this id, and all domains.
   logIn(1);
   for (const _check of [1, 2]) expect(await check(fixture, 5)).toMatchObject({ complete: true });
