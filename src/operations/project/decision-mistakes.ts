@@ -20,7 +20,7 @@ interface OldDevice {
   readonly name: string;
   readonly serial: string;
   readonly keys: readonly KeyRecord[];
-  /** Is called only if an entry selects no key. */
+  /** Is called only if a decision selects no key. */
   otherObjects(): Promise<readonly Omit<NamedObject, 'class'>[]>;
 }
 
@@ -33,11 +33,7 @@ export async function requireDecisions(
   old: OldDevice,
   ledger: Ledger,
 ): Promise<readonly string[]> {
-  const unknown = idleSelections(choices.decisions, old, ledger);
-  const isInDoubt = unknown.some(({ isUnderTrust }) => !isUnderTrust);
-  const objects = isInDoubt ? await old.otherObjects() : [];
-  const selecting = new Set(objects.flatMap((object) => choices.decisions.selectionsOf(object)));
-  const idle = unknown.filter((each) => !selecting.has(each));
+  const idle = await idleSelections(choices.decisions, old, ledger);
   const problems = [
     ...idle.filter(({ isUnderTrust }) => !isUnderTrust).map((each) => whyIdle(each, choices, old)),
     ...contradictions(choices.decisions, old.keys, ledger),
@@ -57,35 +53,48 @@ export async function requireDecisions(
 
 /**
  * People may decide to keep a key while its retirement waits for signatures. If they mistype its name, the run must not
- * go on without their decision. Throws `input-invalid` then. It asks no device, and the signatures stay valid.
+ * go on without their decision. Rejects with `input-invalid` then, and the signatures stay valid.
  */
-export function requireKnownNames(run: string, { decisions }: Choices, serial: string, ledger: Ledger): void {
-  const entries = idleSelections(decisions, { serial, keys: [] }, ledger).filter(({ isUnderTrust }) => !isUnderTrust);
-  // The gate keeps every key while the list cannot be read. Migrations of several devices may share one list.
-  const rows = orError(() => {
-    const { leave } = decisions;
-    for (const key of leave?.unused.length ? ledger.whereabouts.keys() : []) leave?.find(namedKey(key));
-    for (const { object } of ledger.objects.values()) leave?.find(object);
-    return leave?.unused ?? [];
-  });
+export async function requireKnownNames(
+  run: string,
+  { decisions }: Choices,
+  old: Pick<OldDevice, 'serial' | 'otherObjects'>,
+  ledger: Ledger,
+): Promise<void> {
+  const entries = await idleSelections(decisions, { ...old, keys: [] }, ledger);
+  const rows = await idleRows(decisions, old, ledger);
   const places = [
-    ...entries.map(({ place, name, group }) => `${place} (${name ?? group})`),
-    ...(rows instanceof KeyferryError ? [] : rows),
+    ...entries.flatMap(({ place, name, group, isUnderTrust }) => (isUnderTrust ? [] : `${place} (${name ?? group})`)),
+    ...rows,
   ];
   if (places.length === 0) return;
   throw new KeyferryError(
     'input-invalid',
     `These decisions name no known object, and may be meant to keep a key of run ${run}: ${firstNames(places, MAX_NAMED)}. Nothing was done.`,
-    { hint: 'Correct or delete them, then repeat the command. If an object is new, first run: keyferry check' },
+    { hint: 'Correct or delete them, then repeat the command. If a key is new, first run: keyferry check' },
   );
 }
 
-/** Returns the entries that select none of these keys, and nothing that the ledger knows of their device. */
-function idleSelections(
+/** Names the rows under `leave` that fit nothing. The migrations of several devices may share one list. */
+async function idleRows(
   decisions: Decisions,
-  old: Pick<OldDevice, 'serial' | 'keys'>,
+  old: Pick<OldDevice, 'otherObjects'>,
   ledger: Ledger,
-): readonly Selection[] {
+): Promise<readonly string[]> {
+  const leave = orError(() => decisions.leave);
+  // The gate keeps every key while the list cannot be read.
+  if (leave === null || leave instanceof KeyferryError || leave.unused.length === 0) return [];
+  for (const key of ledger.whereabouts.keys()) leave.find(namedKey(key));
+  for (const { object } of ledger.objects.values()) leave.find(object);
+  if (leave.unused.length > 0) for (const object of await old.otherObjects()) leave.find(object);
+  return leave.unused;
+}
+
+async function idleSelections(
+  decisions: Decisions,
+  old: Omit<OldDevice, 'name'>,
+  ledger: Ledger,
+): Promise<readonly Selection[]> {
   const idle = new Set(decisions.selections.filter((each) => !ledger.statements.hasRecorded(each)));
   const note = (object: Parameters<Decisions['selectionsOf']>[0]): void => {
     for (const selection of idle.size === 0 ? [] : decisions.selectionsOf(object)) idle.delete(selection);
@@ -95,6 +104,7 @@ function idleSelections(
   for (const key of idle.size === 0 ? [] : ledger.whereabouts.keys())
     if (key.locator.serial === old.serial) note(namedKey(key));
   for (const { serial, object } of ledger.objects.values()) if (serial === old.serial) note(object);
+  if ([...idle].some(({ isUnderTrust }) => !isUnderTrust)) for (const object of await old.otherObjects()) note(object);
   return [...idle];
 }
 

@@ -3,7 +3,9 @@
  * engine continue the run.
  */
 
+import { randomBytes } from 'node:crypto';
 import { relative } from 'node:path';
+import type { OtherObject } from '../../device/adapter.ts';
 import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
 import { usedObjects } from '../../plan/steps/device-use.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
@@ -153,7 +155,7 @@ export async function takeRun<Result>(
       if (!isUndoing) await requireNoLeak(bound, itemsOf(owned, states));
       if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
-      if (isMoving && !isAlone && !isHelp) requireClearDecisions(run, plan, bound);
+      if (isMoving && !isAlone && !isHelp) await requireClearDecisions(run, plan, bound);
       await bound.claimItems(() => itemsOf(owned, states), false);
       return await work({
         store,
@@ -216,11 +218,14 @@ function requireMigrations(run: string, plan: PlanHead, { playbook, ledger }: Bo
   );
 }
 
-function requireClearDecisions(run: string, plan: PlanHead, { playbook, devices, ledger }: BoundPlaybook): void {
+async function requireClearDecisions(run: string, plan: PlanHead, bound: BoundPlaybook): Promise<void> {
+  const { playbook, devices, ledger } = bound;
   const choices = ledger.migrations.find(({ name }) => name === migrationOf(plan))?.choices;
   const old = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
-  if (choices !== undefined && old !== undefined && isRetiring(stageOf(plan)))
-    requireKnownNames(run, choices, old.description.serial, ledger);
+  if (choices === undefined || old === undefined || !isRetiring(stageOf(plan))) return;
+  const otherObjects = async (): Promise<readonly OtherObject[]> =>
+    (await old.device.otherObjects?.(randomBytes(16))) ?? [];
+  await requireKnownNames(run, choices, { serial: old.description.serial, otherObjects }, ledger);
 }
 
 /**

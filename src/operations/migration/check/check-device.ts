@@ -122,7 +122,7 @@ export async function checkDevice(
   const device = { name: old.settings.name, serial, keys, otherObjects: async () => all };
   const trustNotes = options.choices === undefined ? [] : await requireDecisions(options.choices, device, ledger);
   const statements = [options.consent ?? {}, ...ledger.choicesOf(serial)].map(({ statement }) => statement);
-  const unowned = all.filter(({ owners }) => owners.length === 0);
+  const unowned = all.filter((object) => object.owners.length === 0 || isStray(object));
   await ledger.bindStatements(options.home, { serial, keys, objects: unowned }, statements);
   const certificates = new ObjectsOfKeys(all);
   // A certificate goes with its key even if a row names it. Such a row is no typing mistake, so it counts as used.
