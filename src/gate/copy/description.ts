@@ -149,7 +149,7 @@ export type Rival =
   | { readonly by: 'label' | 'public-label'; readonly id: string }
   /** The new key no longer has the name that applications were given, and `key` has it. `own` is its present name. */
   | { readonly by: 'given-label' | 'given-id'; readonly key: Locator; readonly own: Locator }
-  /** usual-alias: no run has recorded an alias, the new key has none, and a migration would give it this one. */
+  /** usual-alias: no run has recorded an alias, and a migration would give the new key this one. */
   | { readonly by: 'alias' | 'usual-alias'; readonly alias: string; readonly id: string; readonly ownId: string };
 
 /** A property that nobody can change, so that a wrong value needs another key. */

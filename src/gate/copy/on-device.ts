@@ -200,8 +200,8 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
   }
 
   /**
-   * The run that has set an alias knows it. Without that run, a key that has no alias may have lost the usual one. An
-   * alias that somebody has deleted finds no wrong key.
+   * The run that has set an alias knows it. Without that run, the key may have lost the usual one, even if it has
+   * another one now. An alias that somebody has deleted finds no wrong key.
    */
   async #rivalByAlias(): Promise<Fact<Rival | null>> {
     const { device, description } = this.holder;
@@ -214,9 +214,7 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     if (recorded === undefined) {
       const alias = usualAlias(this.#context.ledger, this.#old.record);
       const id = listed.get(alias);
-      if (id === undefined || id === ownId) return CANNOT_HAVE;
-      const aliased = await this.#on.once('aliased keys', async () => new Set(listed.values()));
-      return aliased.has(ownId) ? CANNOT_HAVE : known({ by: 'usual-alias', alias, id, ownId });
+      return id === undefined || id === ownId ? CANNOT_HAVE : known({ by: 'usual-alias', alias, id, ownId });
     }
     // The list may be older than the last change of the alias.
     const id = listed.get(recorded) === ownId ? ownId : await device.keyOfAlias(recorded, ownId);
