@@ -1,6 +1,6 @@
 /** The entry to the engine: starts a run, or continues one. */
 
-import { type ArrivedCopy, checkPlanDevices } from '../plan/saved/compare-inventory.ts';
+import { type ArrivedCopy, checkPlanDevices, withRestoredSerials } from '../plan/saved/compare-inventory.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { RunEnding } from '../records/journal/entry.ts';
 import type { Journal } from '../records/journal/journal.ts';
@@ -83,7 +83,9 @@ export async function resumeRun(options: ResumeOptions): Promise<RunHandle> {
     const plan = journal.head().plan as PlanHead;
     const last = lastPhase(journal);
     const isUndoing = mode === 'rollback' || mode === 'cancel' || last.ending?.state === 'rolled-back';
-    checkPlanDevices(isUndoing ? { devices: devicesToUndo(plan) } : plan, options.devices);
+    const planned = isUndoing ? devicesToUndo(plan) : plan.devices;
+    const names = options.mode === 'cancel' ? options.ledger?.names : undefined;
+    checkPlanDevices({ devices: withRestoredSerials(planned, options.devices, names) }, options.devices);
     const hasEnded = ENDED.has(last.state);
     if (last.ending?.state === 'rolled-back' && (mode === 'retry' || mode === 'cancel')) {
       throw new KeyferryError('run-finished', `Run ${journal.run} ${hasEnded ? 'was' : 'is being'} rolled back`, {

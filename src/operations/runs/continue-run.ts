@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { relative } from 'node:path';
 import type { OtherObject } from '../../device/adapter.ts';
-import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
+import { checkPlanDevices, withRestoredSerials } from '../../plan/saved/compare-inventory.ts';
 import { usedObjects } from '../../plan/steps/device-use.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
 import { isRetiring } from '../../playbook/stages.ts';
@@ -151,7 +151,7 @@ export async function takeRun<Result>(
     const bind = { options, concurrency, plan, moved, ...secrets, ...(isMoving ? { run, isAlone } : {}) };
     const bound = await bindPlaybook(caller, pinned, bind);
     try {
-      checkPlanDevices(plan, bound.devices);
+      requirePlanDevices(run, plan, bound, isUndoing && !isMoving);
       if (!isUndoing) await requireNoLeak(bound, itemsOf(owned, states));
       if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
@@ -183,6 +183,19 @@ export async function takeRun<Result>(
     release();
     await owned.close();
   }
+}
+
+/** A run cannot go on with an HSM that was restored under another serial number, but it must be able to end there. */
+function requirePlanDevices(run: string, plan: PlanHead, { devices, ledger }: BoundPlaybook, isEnding: boolean): void {
+  const restored = withRestoredSerials(plan.devices, devices, ledger.names);
+  checkPlanDevices({ devices: restored }, devices);
+  const moved = restored.find((each) => !plan.devices.includes(each));
+  if (moved === undefined || isEnding) return;
+  throw new KeyferryError(
+    'plan-devices',
+    `Run ${run} was planned before ${moved.name} was restored under the serial number ${moved.serial}; nothing was done.`,
+    { hint: `Start its work again, after you have ended it if it is unfinished: keyferry cancel ${run}` },
+  );
 }
 
 /** Throws `approval-refused` if a step would begin with the signature of a key that has left the devices file. */

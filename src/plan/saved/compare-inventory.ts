@@ -22,6 +22,7 @@ import {
 import { isCreatedAnew } from '../../primitives/keys/recognise-key.ts';
 import { HIDDEN, isAbility, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
+import type { Names } from '../../records/identity/names.ts';
 import { type Plan, type PlanHead, type PlanItem, summaryOf } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
 import { decideItems } from '../decide-items.ts';
@@ -56,6 +57,17 @@ export function checkPlanDevices(head: Pick<PlanHead, 'devices'>, devices: Reado
     );
   }
 }
+
+/** Gives each planned device the serial number under which a check has recognised its keys since. */
+export const withRestoredSerials = (
+  planned: PlanHead['devices'],
+  devices: ReadonlyMap<string, BoundDevice>,
+  names: Names | undefined,
+): PlanHead['devices'] =>
+  planned.map((each) => {
+    const serial = devices.get(each.role)?.description.serial ?? each.serial;
+    return serial !== each.serial && names?.serialsOf(serial).includes(each.serial) ? { ...each, serial } : each;
+  });
 
 export interface InventoryComparison {
   /** Maps the index of an item to the reason why it is not as planned. Contains only items that should move. */

@@ -80,9 +80,16 @@ export async function applyRemedies(scene: Scene): Promise<boolean> {
   world.fixture.transcript.push(...steps);
   writePapers(world);
   if (steps.length > 0) return true;
-  const command = adoptionOn(scene) ?? RETRY.exec(screen)?.[0] ?? ROLLBACK.exec(screen)?.[0];
+  const command =
+    adoptionOn(scene) ?? checkWithoutLostComputer(scene) ?? RETRY.exec(screen)?.[0] ?? ROLLBACK.exec(screen)?.[0];
   if (command !== undefined) await operator.type('home', wordsOf(command).slice(1));
   return command !== undefined;
+}
+
+/** A computer that has lost its state directory cannot take back its objections, so it counts as gone. */
+function checkWithoutLostComputer({ world, screen }: Scene): string | undefined {
+  const option = /--without-computer \S+\/home$/m.exec(screen)?.[0];
+  return world.facts.hasForgotten && option !== undefined ? `keyferry check ${option}` : undefined;
 }
 
 /** The operator adopts a key only if a forgotten run has generated it as the successor. */
