@@ -60,6 +60,7 @@ const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/name (\S+) in the column kms-key/, nameKmsKey],
   [/(?:key|tag) (\S+) .*keyferry:given-up/, giveUp],
   [/relabel the present key on the old device/, relabelOldKey],
+  [/with the label "(\S+)"; if that is its successor, give the old key that label again/, takeLabelOfSuccessor],
   [/it may be the .* under a new name, but it cannot prove that/, clearDoubt],
   [/the (label|id) that its applications were given finds another key/, settleGivenName],
   [/new-label|column new-id/, chooseName],
@@ -268,6 +269,18 @@ function giveUp({ world, line }: Complaint): string | null {
 function relabelOldKey({ world, old }: Complaint): string {
   const { label } = world.newName('payments-other');
   const step = `relabel ${old.name.label} on the source to ${label}`;
+  renameOldKey(world, old, { ...old.name, label });
+  return step;
+}
+
+/** The listed file may be under that successor already, so the operator does not ask for a second one. */
+function takeLabelOfSuccessor({ world, old }: Complaint, [, label = '']: RegExpExecArray): string | null {
+  const hasFile = world.facts.file?.key === world.indexOf(old);
+  if (!hasFile || !world.onTarget(old).some((key) => key.label === label)) return null;
+  const step = `relabel ${old.name.label} on the source to ${label}`;
+  // A key that has taken the label gets the other one in exchange.
+  for (const other of world.oldKeys.filter(({ name }) => name.label === label))
+    renameOldKey(world, other, { ...other.name, label: old.name.label });
   renameOldKey(world, old, { ...old.name, label });
   return step;
 }
