@@ -18,12 +18,18 @@ async function heapBytes(): Promise<number> {
 }
 
 /** Counts what is freed with the value, so that compiled code and shared texts do not count. */
-async function bytesPerKey(make: () => Promise<unknown>): Promise<number> {
+async function freedBytes(make: () => Promise<unknown>): Promise<number> {
   const held: unknown[] = [];
   await make().then((value) => held.push(value));
   const before = await heapBytes();
   held.pop();
-  return (before - (await heapBytes())) / KEYS;
+  return before - (await heapBytes());
+}
+
+/** A collection sometimes frees up to 250 kB of unrelated objects too, so the median of three rounds counts. */
+async function bytesPerKey(make: () => Promise<unknown>): Promise<number> {
+  const rounds = [await freedBytes(make), await freedBytes(make), await freedBytes(make)];
+  return (rounds.toSorted((one, other) => one - other)[1] ?? 0) / KEYS;
 }
 
 /** Journals and devices give each reader its own copy of every text. */
