@@ -1,11 +1,13 @@
 /** A decision is about particular keys, whether it stands in a column or under `decisions`. */
 
+import { on } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { CheckRow } from '../../src/operations/migration/check/check-report.ts';
 import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { inHsm } from '../sequences/device-keys.ts';
+import { startCli } from '../support/cli/built-cli.ts';
 import { pasted } from '../support/cli/pasted-block.ts';
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration/migration-fixture.ts';
@@ -370,6 +372,24 @@ describe('the disposition destroy', () => {
       await fixture.keyferry('retire', '--step', '3', '--yes');
     });
     expect(await fixture.labels('source')).toEqual(['kept-0001']);
+  });
+
+  test('destroys nothing if a name is mistyped while a process waits for the signatures', async () => {
+    const fixture = await junk();
+    const describeWith = (label: string) => {
+      fixture.write('leave.csv', `label,by,reason\n${label && `${label},Anna,the shop still needs it\n`}`);
+      fixture.describe(`${STATED}leave: leave.csv\n${entries(DESTROY, TRUST)}`);
+    };
+    describeWith('');
+    await fixture.migrate(0);
+    for (const step of [1, 2]) await fixture.retire(0, step);
+    await fixture.retire(4, 3, '--skip-wait');
+    const { child, result } = startCli(['resume', 'latest', '--wait'], { cwd: fixture.dir });
+    for await (const [text] of on(child.stderr, 'data')) if (`${text}`.includes('waits for 2 approvals')) break;
+    describeWith('kept-001');
+    await fixture.sign();
+    expect((await result).stderr).toMatch(/kept-0001 stays: .* may be meant to keep it: .*leave.csv:2 \(kept-001\)/);
+    expect(await fixture.labels('source')).toHaveLength(3);
   });
 
   test('does not cover a key that its owner gets later, and gives no playbook a consent', async () => {

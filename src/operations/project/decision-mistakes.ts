@@ -51,28 +51,19 @@ export async function requireDecisions(
   });
 }
 
-/**
- * People may decide to keep a key while its retirement waits for signatures. If they mistype its name, the run must not
- * go on without their decision. Rejects with `input-invalid` then, and the signatures stay valid.
- */
-export async function requireKnownNames(
-  run: string,
+/** Names the entries and rows that fit no known object. Returns null if there are none. */
+export async function unknownNames(
   { decisions }: Choices,
   old: Pick<OldDevice, 'serial' | 'otherObjects'>,
   ledger: Ledger,
-): Promise<void> {
+): Promise<string | null> {
   const entries = await idleSelections(decisions, { ...old, keys: [] }, ledger);
   const rows = await idleRows(decisions, old, ledger);
   const places = [
     ...entries.flatMap(({ place, name, group, isUnderTrust }) => (isUnderTrust ? [] : `${place} (${name ?? group})`)),
     ...rows,
   ];
-  if (places.length === 0) return;
-  throw new KeyferryError(
-    'input-invalid',
-    `These decisions name no known object, and may be meant to keep a key of run ${run}: ${firstNames(places, MAX_NAMED)}. Nothing was done.`,
-    { hint: 'Correct or delete them, then repeat the command. If a key is new, first run: keyferry check' },
-  );
+  return places.length === 0 ? null : firstNames(places, MAX_NAMED);
 }
 
 /** Names the rows under `leave` that fit nothing. The migrations of several devices may share one list. */

@@ -3,13 +3,10 @@
  * engine continue the run.
  */
 
-import { randomBytes } from 'node:crypto';
 import { relative } from 'node:path';
-import type { OtherObject } from '../../device/adapter.ts';
 import { checkPlanDevices, withRestoredSerials } from '../../plan/saved/compare-inventory.ts';
 import { usedObjects } from '../../plan/steps/device-use.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
-import { isRetiring } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { openHome } from '../../primitives/storage/home.ts';
 import { currentApprovals, hasLeft, readApprovals } from '../../records/approvals/state.ts';
@@ -19,17 +16,17 @@ import type { OwnedRun } from '../../records/journal/owned-run.ts';
 import { openRunStore } from '../../records/journal/run-store.ts';
 import { sharedFile } from '../../records/journal/shared-file.ts';
 import { writesIntoFolder } from '../../records/plans/facts.ts';
-import { migrationOf, type PlanHead, type PlanItem, stageOf } from '../../records/plans/model.ts';
+import { migrationOf, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
 import { devicesToUndo } from '../../records/plans/work.ts';
 import type { ResumeOptions, RunResult } from '../../workflows/engine.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
-import { requireKnownNames } from '../project/decision-mistakes.ts';
 import { laterCopies } from '../project/key-history.ts';
 import { packageVersion } from '../project/package-files.ts';
 import { recordOf, withDevicesOf } from '../project/read-run.ts';
 import { joinDatabaseOfRun } from '../project/shared-database.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook, requireNoLeak } from './bound-playbook.ts';
 import type { Follow } from './start-run.ts';
+import { requireClearDecisions, watchDecisions } from './unclear-decisions.ts';
 import { watchMigration } from './watch-migration.ts';
 
 export interface TakeOptions {
@@ -155,7 +152,8 @@ export async function takeRun<Result>(
       if (!isUndoing) await requireNoLeak(bound, itemsOf(owned, states));
       if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
-      if (isMoving && !isAlone && !isHelp) await requireClearDecisions(run, plan, bound);
+      const unclearDecisions = watchDecisions(plan, bound);
+      if (isMoving && !isAlone && !isHelp) await requireClearDecisions(unclearDecisions);
       await bound.claimItems(() => itemsOf(owned, states), false);
       return await work({
         store,
@@ -169,6 +167,7 @@ export async function takeRun<Result>(
         currentMigration: isUndoing
           ? undefined
           : await watchMigration({ plan, ledger: bound.ledger }, options, isHelp || isWorker),
+        unclearDecisions,
         openFolders: bound.openFolders,
         escrows: bound.escrows,
         readers: bound.readers,
@@ -229,16 +228,6 @@ function requireMigrations(run: string, plan: PlanHead, { playbook, ledger }: Bo
     `Run ${run} retires keys that the migration ${missing} may still need, and its file is missing here or cannot be read; nothing was done.`,
     { hint: 'Name the place of the file, and then repeat this command: keyferry check --migration FILE' },
   );
-}
-
-async function requireClearDecisions(run: string, plan: PlanHead, bound: BoundPlaybook): Promise<void> {
-  const { playbook, devices, ledger } = bound;
-  const choices = ledger.migrations.find(({ name }) => name === migrationOf(plan))?.choices;
-  const old = playbook.over?.kind === 'keys' ? devices.get(playbook.over.from) : undefined;
-  if (choices === undefined || old === undefined || !isRetiring(stageOf(plan))) return;
-  const otherObjects = async (): Promise<readonly OtherObject[]> =>
-    (await old.device.otherObjects?.(randomBytes(16))) ?? [];
-  await requireKnownNames(run, choices, { serial: old.description.serial, otherObjects }, ledger);
 }
 
 /**

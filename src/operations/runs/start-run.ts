@@ -13,6 +13,7 @@ import { publishRecords } from '../project/shared-database.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 import { recordRefusal } from './record-refusal.ts';
 import { takeInventory } from './take-inventory.ts';
+import { watchDecisions } from './unclear-decisions.ts';
 import { watchMigration } from './watch-migration.ts';
 
 export interface ReadyRun extends InventoryComparison {
@@ -88,6 +89,7 @@ export async function start(
       inputs: bound.inputs,
       ledger: bound.ledger,
       currentMigration: await watchMigration({ plan: plan.head, ledger: bound.ledger }, options),
+      unclearDecisions: watchDecisions(plan.head, bound),
       openFolders: bound.openFolders,
       escrows: bound.escrows,
       readers: bound.readers,

@@ -35,12 +35,14 @@ import { migrationOf, type PlanHead, type PlanItem } from '../../records/plans/m
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
+import type { RunOptions } from '../run/run-interface.ts';
 import { sourceRole } from '../step/item-context.ts';
 import { whyNotRetiredYet } from '../step/later-edits.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 
 export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'devices' | 'salt' | 'clock' | 'moved'> {
   readonly gate: Gate;
+  readonly options: Pick<RunOptions, 'unclearDecisions'>;
 }
 
 /** The fields that the gate adds to the intent of a call in the journal. */
@@ -83,6 +85,8 @@ export async function passGate(
   const isRetiring = item !== null && migrationOf(run.plan) !== undefined;
   const withdrawn = isRetiring ? whyNoLongerChosen(run, context, loss) : null;
   if (withdrawn !== null) return { withdrawn };
+  const unclear = isRetiring && loss === 'key' ? await run.options.unclearDecisions?.() : null;
+  if (unclear) return { withdrawn: `these decisions name no known object, and may be meant to keep it: ${unclear}` };
   const canary = context.item === CANARY_ITEM && context.source !== null && locatorName(context.source.ref.locator);
   let passage: Passage = {};
   for (const key of Object.values(args).filter(isKeyRef)) {
