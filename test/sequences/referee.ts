@@ -110,7 +110,7 @@ export class Referee {
     const canGo = isCheck ? code === 0 : (json.check as { readonly canGo: boolean } | null | undefined)?.canGo;
     this.canGo = canGo ?? this.canGo;
     if (canGo === true) this.require('false-clearance', needsOfOldDevice(fixture, truth, { by: 'check' }));
-    if (command === 'migrate' && code === 0 && !args.includes('--dry-run')) {
+    if (command === 'migrate' && code === 0 && !args.includes('--dry-run') && !args.includes('--out')) {
       const wave = args.includes(SAVED_PLAN) ? history.planned?.wave : waveIn(args);
       this.require('false-clearance', needsOfOldDevice(fixture, truth, { by: 'migrate', wave }));
     }
