@@ -3,6 +3,7 @@
  * arrived with a later run.
  */
 
+import { locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { targetKeyOf } from '../../records/journal/journal.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -34,6 +35,7 @@ import {
   copiesUnderOtherLabels,
   renamesIn,
   underFormerNames,
+  underOwnNames,
   withNewestPlaces,
   withPresentName,
 } from './present-names.ts';
@@ -55,6 +57,8 @@ export class AllRuns {
   readonly #mapped = new Map<string, MappedKey>();
   /** The rows of keys that have also arrived on another device with the same name. */
   readonly #rivals = new Map<string, MappedKey[]>();
+  /** All rows under a name that may have passed from one old key to another, from the oldest to the newest. */
+  readonly #namesakes = new Map<string, MappedKey[]>();
   readonly #isMapping: boolean;
   readonly #rollbacks: Moment[] = [];
 
@@ -88,6 +92,11 @@ export class AllRuns {
     }
 
     const renames = await renamesIn(home);
+    for (const [shared, rows] of this.#namesakes)
+      for (const key of underOwnNames(rows, renames)) {
+        const identity = identityOf(key);
+        if (identity === shared || !this.#mapped.has(identity)) this.#mapped.set(identity, key);
+      }
     if (renames.newestAt > 0)
       for (const [identity, key] of this.#mapped) this.#mapped.set(identity, withPresentName(key, renames));
 
@@ -131,6 +140,8 @@ export class AllRuns {
     for await (const key of mappedKeysOf(record)) {
       const identity = identityOf(key);
       const earlier = this.#mapped.get(identity);
+      if (earlier !== undefined && !isSameArrival(key, earlier))
+        this.#namesakes.set(identity, [...(this.#namesakes.get(identity) ?? [earlier]), key]);
       if (earlier !== undefined && !supersedes(key, earlier)) continue;
       if (earlier !== undefined && earlier.arrival.locator.serial !== key.arrival.locator.serial)
         addTo(this.#rivals, identity, earlier);
@@ -145,6 +156,10 @@ export class AllRuns {
 
 const identityOf = ({ names }: MappedKey): string =>
   JSON.stringify([names.old_device, names.old_id, names.label, names.class, names.type, names.new_device]);
+
+/** A run that has only found the key in the same place says nothing new. */
+const isSameArrival = (later: MappedKey, earlier: MappedKey): boolean =>
+  later.isFound && locatorName(later.arrival.locator) === locatorName(earlier.arrival.locator);
 
 /** The state `migrated` means only that a run has done its work on an item. This says what that work was. */
 const resultOf = ({ stored, word }: LatestItem): string => outcomeOf(stored, word);

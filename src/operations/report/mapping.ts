@@ -59,7 +59,8 @@ export interface Mappings {
 /** A key that a run has left on a target. Its row is written only when it is needed, because URIs take much memory. */
 export interface MappedKey {
   readonly names: Omit<Mapping, 'old_location' | 'new_location' | 'same_key' | 'certificate'>;
-  readonly old: Pick<KeyArrival, 'device' | 'locator'>;
+  /** `shownAs` is the present name of the old key, if another key has taken the one in `locator`. */
+  readonly old: Pick<KeyArrival, 'device' | 'locator'> & { readonly shownAs?: Locator };
   readonly arrival: KeyArrival;
   /** True if the target had the key or its successor before the run. */
   readonly isFound: boolean;
@@ -141,7 +142,7 @@ export function mappingOf({ names, old, arrival }: MappedKey, files?: SuccessorF
   return Object.assign({}, names, {
     // A run that only finishes a KMS key has no step that returns its ARN.
     arn: names.arn || (location.startsWith('arn:') ? location : ''),
-    old_location: keyLocation(old.device, old.locator),
+    old_location: keyLocation(old.device, old.shownAs ?? old.locator),
     new_location: location,
     same_key: arrival.sameKey,
     public_key: publicKey || names.public_key,

@@ -63,6 +63,26 @@ export function withNewestPlaces(keys: Iterable<MappedKey>, renames: Names): rea
   });
 }
 
+/**
+ * Takes rows under one name, from the oldest to the newest. If that name has passed from one old key to another, returns
+ * a row for each of them under its present name. Otherwise returns none.
+ */
+export function underOwnNames(rows: readonly MappedKey[], renames: Names): readonly MappedKey[] {
+  const byObject = new Map<string, MappedKey>();
+  for (const row of rows) {
+    const { old, names, arrived } = row;
+    const { locator, displacedAt } = renames.trace({ locator: old.locator, kcv: null, rank: rankOf(arrived) });
+    const earlier = byObject.get(locatorName(locator));
+    if (displacedAt === undefined && (earlier === undefined || supersedes(row, earlier)))
+      byObject.set(locatorName(locator), {
+        ...row,
+        old: { ...old, shownAs: locator },
+        names: { ...names, old_id: locator.id, label: textOf(locator.label) },
+      });
+  }
+  return byObject.size > 1 ? [...byObject.values()] : [];
+}
+
 const EMPTY_ROW = Object.fromEntries(MAPPING_COLUMNS.map((name) => [name, ''])) as MappedKey['names'];
 
 /**
