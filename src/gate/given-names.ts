@@ -6,7 +6,14 @@
 import type { BoundDevice } from '../device/adapter.ts';
 import { conventionsOf } from '../device/conventions.ts';
 import { applicationName } from '../primitives/keys/application-name.ts';
-import { type KeyRecord, type Locator, labelHex, locatorName, type NewName } from '../primitives/keys/key-record.ts';
+import {
+  type KeyRecord,
+  type Locator,
+  labelHex,
+  labelText,
+  locatorName,
+  type NewName,
+} from '../primitives/keys/key-record.ts';
 import { plainLabel } from '../primitives/keys/plain-label.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
 import { type NamedObject, namedKey } from '../records/plans/key-list.ts';
@@ -53,9 +60,12 @@ export function givenNames({ ledger }: GateContext, old: OldKey, { on, locator }
 
   const arrival = old.entry?.arrivals.find((each) => each.locator.serial === locator.serial && each.by.run !== null);
   if (arrival === undefined || arrival.state === 'deleted') {
-    // Another tool has made the copy, and has chosen its id.
-    const label = listed ?? hexOf(applicationName(record, undefined)) ?? record.locator.label;
-    return part === 'label' ? [label] : [];
+    // Another tool has made the copy, and has chosen its id. The old key may have had another label then.
+    if (part === 'id') return [];
+    const own = hexOf(applicationName(record, undefined)) ?? record.locator.label;
+    return listed === undefined
+      ? [own, ...ledger.names.formerNames(record.locator).map(({ label }) => label)]
+      : [listed];
   }
   const first = (ledger.names.formerNames(arrival.locator).at(-1) ?? arrival.locator)[part];
   if (part === 'id' && !isChosenId(old.bound, on.bound, first === record.locator.id)) return [];
@@ -65,12 +75,25 @@ export function givenNames({ ledger }: GateContext, old: OldKey, { on, locator }
 /** The default of the input `alias_prefix` in the shipped playbooks. */
 const ALIAS_PREFIX = 'alias/keyferry/';
 
-/** Returns the alias that the shipped playbooks give to the copy or successor in a key service. */
-export function usualAlias(ledger: Ledger, record: KeyRecord): string {
+/**
+ * Returns the aliases that the shipped playbooks may have given to the copy or successor in a key service. The old key
+ * may have been renamed since, and the new key has kept the label that it had then.
+ */
+export async function usualAliases(context: GateContext, old: OldKey, newKey: KeyRecord): Promise<readonly string[]> {
+  const { ledger } = context;
+  const { record } = old;
   const [prefix = ALIAS_PREFIX] = ledger
     .choicesOf(record.locator.serial)
     .flatMap(({ inputs }) => inputs.alias_prefix ?? []);
-  return prefix + plainLabel((listedName(ledger, record)?.label ?? record.label) || record.id || 'unnamed');
+  const listed = listedName(ledger, record)?.label;
+  const labels = [(listed ?? record.label) || record.id || 'unnamed'];
+  const earlier = listed === undefined ? [newKey.locator, ...ledger.names.formerNames(record.locator)] : [];
+  for (const { label } of earlier.filter((each) => ![record.locator.label, ''].includes(each.label))) {
+    // Applications follow a label that has passed to another old key.
+    const heirs = await context.indexOf(old.bound.role).withPart('label', { ...record.locator, label });
+    if (heirs.length === 0) labels.push(labelText(label) ?? label);
+  }
+  return labels.map((label) => prefix + plainLabel(label));
 }
 
 /** Returns a key from elsewhere that has a label or an id which the new key has given up, or null. */

@@ -10,7 +10,7 @@ import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
 import type { GateContext } from '../context.ts';
 import type { DeviceIndex } from '../device-index.ts';
-import { givenNames, type NewKey, rivalOfGivenName, usualAlias } from '../given-names.ts';
+import { givenNames, type NewKey, rivalOfGivenName, usualAliases } from '../given-names.ts';
 import type { OldKey } from '../old-key.ts';
 import {
   formerPublicObjectsOn,
@@ -208,13 +208,15 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     const ownId = this.record.locator.id;
     const arrival = this.#old.entry?.arrivals.find(({ locator }) => locator.serial === description.serial);
     const recorded = arrival?.by.aliases?.get(arrival.locator.id);
-    const isOfRun = arrival !== undefined && arrival.by.run !== null;
-    if ((isOfRun && recorded === undefined) || !hasAliases(device)) return CANNOT_HAVE;
+    const isWithoutAliases = arrival !== undefined && arrival.by.run !== null && arrival.by.aliases === undefined;
+    if (isWithoutAliases || !hasAliases(device)) return CANNOT_HAVE;
     const listed = await this.#on.once('aliases', () => device.listAliases());
     if (recorded === undefined) {
-      const alias = usualAlias(this.#context.ledger, this.#old.record);
-      const id = listed.get(alias);
-      return id === undefined || id === ownId ? CANNOT_HAVE : known({ by: 'usual-alias', alias, id, ownId });
+      for (const alias of await usualAliases(this.#context, this.#old, this.record)) {
+        const id = listed.get(alias);
+        if (id !== undefined && id !== ownId) return known({ by: 'usual-alias', alias, id, ownId });
+      }
+      return CANNOT_HAVE;
     }
     // The list may be older than the last change of the alias.
     const id = listed.get(recorded) === ownId ? ownId : await device.keyOfAlias(recorded, ownId);

@@ -248,4 +248,22 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     ),
     hasTwoComputers: true,
   },
+  pin(
+    'a moved key lives on under a second name, and a new key gets its first one',
+    'kms',
+    0,
+    'migrate --allow-plaintext --cut-over',
+    'second-name source aes',
+    'regenerate source aes',
+  ),
+  pin(
+    'two aliases are swapped, the state is lost, and the old key is renamed',
+    'kms',
+    0,
+    'backup 1',
+    'migrate --allow-plaintext --cut-over',
+    'swap target ec',
+    'revert',
+    'relabel source ec',
+  ),
 ];
