@@ -1,8 +1,12 @@
 /** Lists the kinds of calls that the small migration of the sixth law needs. Without any other kind, it must finish. */
 
+import { CKR } from '../../../src/adapters/pkcs11/module/constants.ts';
+
 interface NeededCalls {
   readonly why: string;
   readonly kinds: RegExp;
+  /** Set if the call is needed only when the device refuses it with this code. */
+  readonly code?: number;
   /** True if no plan can block the objects beforehand, so that a run or the whole command may fail. */
   readonly mayFail?: true;
   /** True if the refusal can look like a device without session objects. The plan must then admit its doubt. */
@@ -41,6 +45,16 @@ export const NEEDED_CALLS: readonly NeededCalls[] = [
     why: 'an unknown restriction is lost only with consent',
     kinds:
       /^source C_GetAttributeValue (ALLOWED_MECHANISMS|ALWAYS_AUTHENTICATE|WRAP_WITH_TRUSTED|\w+ABLE|\w+_TEMPLATE|\w+_DATE)$/,
+  },
+  {
+    why: 'an unknown mark of trust is lost only with consent',
+    kinds: /^source C_GetAttributeValue TRUSTED$/,
+    advice: ['keeps failing to read the value'],
+  },
+  {
+    why: 'this code says that the device lacks the function, so it would refuse a successor too',
+    kinds: /^target C_GenerateKeyPair session PRIVATE_KEY$/,
+    code: CKR.FUNCTION_NOT_SUPPORTED,
   },
   { why: 'nothing else shows objects of unknown classes', kinds: /^source C_FindObjectsInit any class$/ },
   {

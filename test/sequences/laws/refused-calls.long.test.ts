@@ -36,7 +36,7 @@ test(
       calls.refusedCalls.clear();
       const { state, screens, wrongs } = await play(MigrationFixture.copyOf(dir));
       counts[state] += 1;
-      const need = NEEDED_CALLS.find(({ kinds }) => kinds.test(kind));
+      const need = NEEDED_CALLS.find((each) => each.kinds.test(kind) && (each.code ?? code) === code);
       const isNamed = [...calls.refusedCalls, ...(need?.advice ?? [])].some((call) => screens.includes(call));
       const problems = [...wrongs];
       if (state !== 'finished' && need === undefined) problems.push('the call is not needed');
