@@ -244,7 +244,8 @@ async function previewGroup<Item extends Candidate>(
 }
 
 /** A device only says that a key lacks a use. The ledger knows the runs that have switched it off. */
-function addWayBack({ record, scope, reasons }: Draft, { gate, playbook }: PreviewContext): void {
+function addWayBack(draft: Draft, { gate, playbook }: PreviewContext): void {
+  const { record, scope, reasons } = draft;
   const isConverting = playbook.each.some(({ spec }) => spec.establishes === 'result');
   const isUncompared = record?.locator.fingerprint === null && isMoving(playbook);
   if (gate === undefined || !(isConverting || isUncompared)) return;
@@ -252,7 +253,9 @@ function addWayBack({ record, scope, reasons }: Draft, { gate, playbook }: Previ
   for (const { locator } of record === null ? outputs.filter(isKeyRef) : [record]) {
     const firstSteps = isConverting ? [] : runsAgainstEncryption(gate.ledger, { locator });
     const runs = [...new Set([...runsAgainstDecryption(gate.ledger, { locator }), ...firstSteps])];
-    if (runs.length > 0) addOnce(reasons, `the old key is retired; switch it on again first: ${rollbacksOf(runs)}`);
+    if (runs.length === 0) continue;
+    addOnce(reasons, `the old key is retired; switch it on again first: ${rollbacksOf(runs)}`);
+    draft.hasRetiredKey = isConverting;
   }
 }
 

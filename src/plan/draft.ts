@@ -30,6 +30,8 @@ export interface Draft {
   readonly blocks: Finding[];
   /** True if the devices have no mechanism that could move the key. */
   lacksMechanism?: boolean;
+  /** True for a blocked file whose old key a run has switched off. */
+  hasRetiredKey?: boolean;
   skipCause?: ItemCause['code'] | undefined;
   readonly notes: string[];
   /** The positions of the notes that only repeat what the plan is for. */

@@ -183,9 +183,10 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
 const shared = <Value>(list: readonly Value[], previous: readonly Value[] | undefined): readonly Value[] =>
   previous !== undefined && isDeepStrictEqual(previous, list) ? previous : list;
 
-function causesOf({ blocks, skipCause }: Draft): readonly ItemCause[] {
+function causesOf({ blocks, skipCause, hasRetiredKey }: Draft): readonly ItemCause[] {
   if (skipCause !== undefined) return [{ code: skipCause }];
-  return blocks.flatMap(({ cause, values }) => (cause === undefined ? [] : { code: cause, ...(values && { values }) }));
+  const causes = blocks.flatMap(({ cause, values }) => (cause ? { code: cause, ...(values && { values }) } : []));
+  return hasRetiredKey ? [...causes, { code: 'retired-key' }] : causes;
 }
 
 function causeForSurvey({ blocks, lacksMechanism = rulesOutMechanism(blocks) }: Draft): ItemCause['code'] | undefined {

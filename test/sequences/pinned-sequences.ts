@@ -363,4 +363,11 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     start: 0,
     steps: ['migrate', 'edit leave add rsa', 'migrate --allow-plaintext --cut-over'],
   },
+  {
+    name: 'a file is listed after its old key was switched off, and the copy reads it',
+    theme: 'moved-files',
+    victim: 'kek',
+    start: 2,
+    steps: ['retire 2', 'edit manifest add invoice', 'migrate'],
+  },
 ];

@@ -197,21 +197,38 @@ export class PlannedStages {
    */
   dropNeedlessBlocks(): readonly string[] {
     const notes: string[] = [];
+    const late = this.stages.flatMap((stage) => this.#blockedByLateFiles(stage));
     for (const [stage, { status, document }] of this.#plans) {
-      if (!bringsObjects(stage.name) || !isBlocked(status) || status.hasMissing) continue;
+      if (!(bringsObjects(stage.name) || late.includes(stage)) || !isBlocked(status) || status.hasMissing) continue;
       const { block, skip } = status.summary;
       const summary = { ...status.summary, block: 0, skip: skip + block };
       const reasons = [
         ...document.blocks,
         ...document.blocked.map(({ examples, reason }) => `${examples[0]}: ${reason}`),
       ];
-      notes.push(`The check needs nothing that the plan of ${document.playbook} has blocked (${reasons[0]}).`);
+      if (stage.name !== 'cut-over')
+        notes.push(`The check needs nothing that the plan of ${document.playbook} has blocked (${reasons[0]}).`);
       this.#plans.set(stage, {
         status: { ...status, summary, isRefused: false },
         document: { ...document, summary, blocks: [], blocked: [] },
       });
     }
     return notes;
+  }
+
+  /**
+   * Nobody has to switch an old key on again for a file that its copy reads. Returns a conversion and its cut-over if
+   * only such files block them, unless the operator has asked for a cut-over of other files.
+   */
+  #blockedByLateFiles(conversion: Stage): readonly Stage[] {
+    const { lateFiles } = this.statusOf(conversion);
+    const stages = this.stages.filter(({ input }) => lateFiles > 0 && input?.manifest === conversion.input?.manifest);
+    const isNeedless = stages.every((stage) => {
+      const { isRefused, summary } = this.statusOf(stage);
+      const isAwaited = stage.name === 'cut-over' && this.#given.cutOver && summary.move > 0;
+      return !isRefused && !isAwaited && summary.block <= lateFiles;
+    });
+    return isNeedless ? stages : [];
   }
 
   /** Marks the plan of a stage that depends on the result of an earlier one with work. */

@@ -2,7 +2,7 @@
 import type { Pin } from '../../plan/saved/pin.ts';
 import type { StageName } from '../../playbook/stages.ts';
 import { hasCause } from '../../records/plans/causes.ts';
-import { itemName, type Plan, type PlanSummary } from '../../records/plans/model.ts';
+import { itemName, type Plan, type PlanItem, type PlanSummary } from '../../records/plans/model.ts';
 import { nounOf } from '../../records/plans/work.ts';
 
 export interface StageStatus {
@@ -22,6 +22,8 @@ export interface StageStatus {
   readonly waitingMessages: number;
   /** True if files that share an IV wait for the consent to new ones. */
   readonly hasSharedIv: boolean;
+  /** The number of files that are blocked because their old key is retired, and whose rows name no other new key. */
+  readonly lateFiles: number;
   /** The names of the files in the folder of certificates that are no certificates. */
   readonly strayFiles: readonly string[];
 }
@@ -38,9 +40,13 @@ export function stageStatus(stage: StageName, { head, items }: Plan, pin?: Pin):
     exposesPlaintext: head.exposesPlaintext,
     waitingMessages: items.filter((item) => hasCause(item, 'awaits-recipient')).length,
     hasSharedIv: items.some((item) => hasCause(item, 'shared-iv')),
+    lateFiles: items.filter(isLateFile).length,
     strayFiles: items.filter((item) => hasCause(item, 'no-certificate')).map(itemName),
   };
 }
+
+const isLateFile = (item: PlanItem): boolean =>
+  hasCause(item, 'retired-key') && item.source.kind === 'file' && !item.source.row?.values.new_key;
 
 export const isBlocked = ({ isRefused, summary }: StageStatus): boolean => isRefused || summary.block > 0;
 

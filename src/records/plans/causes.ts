@@ -12,6 +12,7 @@ export interface ItemCause {
     | keyof typeof SKIP_REASONS
     | 'work-left-out'
     | 'left-key'
+    | 'retired-key'
     | 'name-taken'
     | 'refused-kind';
   /** The values that would settle the cause; see `Finding.values`. */
