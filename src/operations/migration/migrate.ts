@@ -236,6 +236,7 @@ function afterPlan({ stages }: MigrationDocument, { wave, plan: path }: MigrateO
   const isChosen = wave !== undefined || path !== undefined;
   return {
     hasWork,
+    isAllBlocked: stages.every(({ summary }) => summary.move === 0),
     unfinished: hasWork && isChosen ? { wave } : undefined,
     plan: path === undefined ? undefined : { path, isOpen: hasWork },
   };

@@ -82,6 +82,8 @@ export interface Progress {
   readonly idleWave?: string;
   /** True if a plan has found work for `migrate`. */
   readonly hasWork?: boolean;
+  /** True if the plan blocks all of that work, so that nobody should sign it. */
+  readonly isAllBlocked?: boolean;
   /** The step that the operator has chosen, and whose plan `retire` has only shown. */
   readonly shownStep?:
     | { readonly step: RetirementStep; readonly wave: string | undefined; readonly skipWait: boolean }
@@ -198,7 +200,7 @@ function migration(situation: Situation, progress: Progress): NextCommand | unde
 }
 
 function commandForWave(situation: Situation, progress: Progress, { wave, due }: DueWave): NextCommand {
-  const { unfinished, hasWork = false, plan, idleWave } = progress;
+  const { unfinished, hasWork = false, isAllBlocked, plan, idleWave } = progress;
   const { choices, old, file } = situation.migration;
   const run = unfinishedRun(situation)?.record;
   const options = consentOptions(due, unfinished?.options ?? []);
@@ -217,7 +219,7 @@ function commandForWave(situation: Situation, progress: Progress, { wave, due }:
   if (choices.quorum === 0 || isSingleRun || idleWave?.toLowerCase() === (wave ?? '').toLowerCase()) return running();
   const saved = planOfWave(situation.known, situation.migration, { wave, due });
   if (saved === undefined || resolve(saved.path) === resolve(plan?.path ?? '.')) {
-    const isRunDue = run === undefined && (old === undefined || hasWork || due.some(needsRun));
+    const isRunDue = run === undefined && (old === undefined || (hasWork && !isAllBlocked) || due.some(needsRun));
     return isRunDue ? { command: newPlan(wave, dirname(file)), before: [] } : running();
   }
   if (!saved.isSigned && run === undefined) return signing({ path: saved.path });
