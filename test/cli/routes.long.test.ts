@@ -178,6 +178,20 @@ test('migrate refuses exactly those inputs that no stage would pass on', async (
     });
 });
 
+test('a saved plan ends without a cut-over if the key of the listed file stays behind', async () => {
+  const fixture = new MigrationFixture();
+  await fixture.fill('free-', 1);
+  await fixture.fill('fixed-', 1, { isExportable: false });
+  await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', '1');
+  fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Anna,nobody needs its data\n');
+  fixture.describe('data: data/files.csv\nleave: leave.csv\ninputs: { elsewhere: "nothing, says Anna" }');
+  const { stdout } = await fixture.keyferry('migrate', '--out', 'saved.plan');
+  expect(stdout).toContain('its key stays behind');
+  expect(stdout).not.toMatch(/\b0 (re-encrypted )?files/);
+  await fixture.migrate(0, 'saved.plan', '--allow-plaintext');
+  expect(await fixture.labels('target')).toEqual(['free-0001']);
+});
+
 // The second key is still needed, because nothing shows that the skipped file is not under that key.
 test.each([
   [1, 0],

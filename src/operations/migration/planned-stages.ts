@@ -234,6 +234,9 @@ export class PlannedStages {
   /** Marks the plan of a stage that depends on the result of an earlier one with work. */
   #withLater(stage: Stage, status: StageStatus): StageStatus {
     const later: StageStatus = { ...status, state: 'later' };
+    const { total, skip } = status.summary;
+    const skipsAllFiles = stage.input?.manifest !== undefined && total > 0 && skip === total;
+    if (skipsAllFiles && !awaitsRecipient(status) && !this.statuses.some(awaitsRecipient)) return status;
     // No file takes its place before all have their results.
     if (stage.name === 'cut-over' && this.statuses.some(awaitsRecipient)) return later;
     const needs = [...(STAGES[stage.name].needs ?? []), ...(awaitsRecipient(status) ? ['certificates'] : [])];

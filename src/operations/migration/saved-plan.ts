@@ -165,7 +165,7 @@ export class SavedPlan {
 
   /**
    * Frees the memory of the items, rows and other objects. The stages of sharing stay readable, because they run after
-   * the check. They have no items.
+   * the check. They have no items. The pin of a cut-over stays too, because its last plan may follow the check.
    */
   release(): void {
     for (const pin of this.#pins.splice(0)) pin.release();
@@ -236,7 +236,7 @@ export class SavedPlan {
     requireOwnFolder({ head: plan.head, items: due }, playbook, { options, migration });
     const strict = pinOf(saved, playbook.each);
     const pin = oldKeys === undefined ? strict : { ...strict, objection: () => null };
-    this.#pins.push(pin);
+    if (saved.name !== 'cut-over') this.#pins.push(pin);
     const place = { digest: head.digest, stage: stages.indexOf(saved) };
     return {
       ...fields,
