@@ -35,7 +35,7 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
     name: 'the disposition destroy of a wave takes a key that has joined the wave since',
     replacements: [
       atStartOf('records/ledger/leave-bindings.js', 'async #covers(spellings, contentsWith)', 'return true;'),
-      atStartOf('records/ledger/ledger.js', 'isLaterThanDisposition(key)', 'return false;'),
+      atStartOf('records/decisions/statements.js', 'isAbout(decision, key)', 'return true;'),
     ],
     sequence: {
       theme: 'teams',
