@@ -123,19 +123,26 @@ async function check(caller: Caller, names: Names, options: CheckOptions): Promi
     const { close } = opened;
     opened = { ...opened, close: async () => undefined };
     await close();
+    const hasLeaveOfMigration =
+      (list !== undefined && options.leave === undefined) || decisions?.hasDispositions === true;
+    const record = async ({ head, objects: lines }: CheckedDevice): Promise<void> => {
+      // This check would replace the record that it does not understand, or a check that has understood it.
+      if (ledger.unknownRecords.length > 0) return;
+      const keys = lines.flatMap((object) => ('key' in object ? object.key : []));
+      await replaceListing(options.home, hasLeaveOfMigration ? { ...head, hasLeaveOfMigration } : head, {
+        keys,
+        lines,
+      });
+    };
     const own = await withObstacles(caller, judged, {
       ...options,
       ledger,
       file: isOfMigration ? migration.file : undefined,
+      record: () => record(judged),
     });
     if (migration !== undefined) refuseEmptyStandIn(own, ledger.formerSerials(old, others), ledger);
     const checked = { ...own, ...(await ledger.others?.endCheck(ledger, own.head, own.objects)) };
-    const hasLeaveOfMigration =
-      (list !== undefined && options.leave === undefined) || decisions?.hasDispositions === true;
-    const head = hasLeaveOfMigration ? { ...checked.head, hasLeaveOfMigration } : checked.head;
-    // This check would replace the record that it does not understand, or a check that has understood it.
-    const keys = checked.objects.flatMap((object) => ('key' in object ? object.key : []));
-    if (ledger.unknownRecords.length === 0) await replaceListing(options.home, head, { keys, lines: checked.objects });
+    await record(checked);
     await recordRefutedProofs({ ...own.head, home: options.home }, ledger, own.objects);
     await ledger.others?.publish();
     const results = checked.objects.map(({ result }) => result);

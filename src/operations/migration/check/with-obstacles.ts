@@ -1,6 +1,6 @@
 /** The gate sees only that an object has no copy. This file adds to such a result whether `migrate` can bring it. */
 
-import { isAsLastSeen, isOnItsWay, objectionTo } from '../../../gate/assessment/recorded.ts';
+import { hasArrived, isAsLastSeen, isOnItsWay, objectionTo } from '../../../gate/assessment/recorded.ts';
 import { type Finding, isCleared } from '../../../records/ledger/findings.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
@@ -14,6 +14,8 @@ interface Options extends SessionOptions {
   readonly ledger: Ledger;
   /** The path of the migration between the checked devices, if there is one. */
   readonly file: string | undefined;
+  /** Records the check as it is, for plans that must know its results. */
+  record(): Promise<void>;
 }
 
 /** A second name of a material needs a copy of its own. */
@@ -24,7 +26,11 @@ export async function withObstacles(caller: Caller, checked: CheckedDevice, opti
   const open = checked.objects.filter(({ result }) => needsCopy(result.finding) && !isCleared(result));
   const given = options.obstacleOf;
   const isInDoubt = (object: CheckedObject): boolean => needsPlan(object, checked, options.ledger);
-  const obstacleOf = given === 'read' && open.some(isInDoubt) ? await read(caller, checked, options) : given;
+  const isReading = given === 'read' && open.some(isInDoubt);
+  // The plans would otherwise rely on a copy or successor that this check has just refuted.
+  const isRefuted = (object: CheckedObject): boolean => 'key' in object && hasArrived(options.ledger, object.key);
+  if (isReading && options.file !== undefined && open.some(isRefuted)) await options.record();
+  const obstacleOf = isReading ? await read(caller, checked, options) : given;
   for (const object of open) {
     const chosen = typeof obstacleOf === 'function' ? obstacleOf(object) : undefined;
     const { blocked, cause, hasRoute } = chosen ?? recorded(object, checked, options.ledger) ?? {};
@@ -51,7 +57,7 @@ function needsPlan(object: CheckedObject, checked: CheckedDevice, ledger: Ledger
 }
 
 async function read(caller: Caller, { objects }: CheckedDevice, options: Options): Promise<ObstacleOf | undefined> {
-  const { ledger: _ledger, obstacleOf: _obstacleOf, file, ...session } = options;
+  const { ledger: _ledger, obstacleOf: _obstacleOf, record: _record, file, ...session } = options;
   if (file === undefined) return undefined;
   const [{ MAX_PLANNED_OBJECTS }, { readObstacles }] = [
     await import('../obstacles.ts'),
