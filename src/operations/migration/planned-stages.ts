@@ -235,7 +235,7 @@ export class PlannedStages {
   #withLater(stage: Stage, status: StageStatus): StageStatus {
     const later: StageStatus = { ...status, state: 'later' };
     const { total, skip } = status.summary;
-    const skipsAllFiles = stage.input?.manifest !== undefined && total > 0 && skip === total;
+    const skipsAllFiles = stage.input?.manifest !== undefined && skip === total;
     if (skipsAllFiles && !awaitsRecipient(status) && !this.statuses.some(awaitsRecipient)) return status;
     // No file takes its place before all have their results.
     if (stage.name === 'cut-over' && this.statuses.some(awaitsRecipient)) return later;
