@@ -108,8 +108,12 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     const hasFileInTheWay = plan.stages?.some(({ noun, summary }) => noun === 'file' && summary.block > 0);
     // A check accepts equal KCVs for a key that is switched off, and a plan does not.
     const hasOnlyKcv = plan.stages?.some(({ blocked }) => blocked.some(({ reason }) => UNCOMPARED.test(reason)));
+    // People may restore a lost successor, so only a plan for another one knows that the approvers have to sign.
+    const replacesAgain =
+      open.some(({ finding }) => finding === 'lost-successor') && plan.stages?.some(({ summary }) => summary.move > 0);
+    const unsaved = (command: string | null) => (replacesAgain ? command?.replace(/ --out \S+$/, '') : command);
     if (!(hasFileInTheWay || hasOnlyKcv) || next?.startsWith('migrate'))
-      compare('The next step of migrate --dry-run', plain(plan.next), next);
+      compare('The next step of migrate --dry-run', unsaved(plain(plan.next)), unsaved(next));
     compare('The next step of the library', plain(library.next), plain(plan.next));
     compare('The open work of the library', counts(library.openWork), counts(plan.openWork));
     compare('What migrate --dry-run lacks', counts(due.filter((task) => !isInPlan(task, plan))), []);
