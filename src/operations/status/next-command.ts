@@ -219,7 +219,9 @@ function commandForWave(situation: Situation, progress: Progress, { wave, due }:
   if (choices.quorum === 0 || isSingleRun || idleWave?.toLowerCase() === (wave ?? '').toLowerCase()) return running();
   const saved = planOfWave(situation.known, situation.migration, { wave, due });
   if (saved === undefined || resolve(saved.path) === resolve(plan?.path ?? '.')) {
-    const isRunDue = run === undefined && (old === undefined || (hasWork && !isAllBlocked) || due.some(needsRun));
+    // The work in a plan for the whole list may be that of a later wave.
+    const hasOwnWork = hasWork && !isAllBlocked && (!wave || unfinished !== undefined);
+    const isRunDue = run === undefined && (old === undefined || hasOwnWork || due.some(needsRun));
     return isRunDue ? { command: newPlan(wave, dirname(file)), before: [] } : running();
   }
   if (!saved.isSigned && run === undefined) return signing({ path: saved.path });
