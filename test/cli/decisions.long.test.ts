@@ -3,6 +3,7 @@
 import { on } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import type { CheckRow } from '../../src/operations/migration/check/check-report.ts';
 import type { MigrationDocument } from '../../src/operations/report/documents.ts';
@@ -385,7 +386,8 @@ describe('the disposition destroy', () => {
     for (const step of [1, 2]) await fixture.retire(0, step);
     await fixture.retire(4, 3, '--skip-wait');
     const { child, result } = startCli(['resume', 'latest', '--wait'], { cwd: fixture.dir });
-    for await (const [text] of on(child.stderr, 'data')) if (`${text}`.includes('waits for 2 approvals')) break;
+    const output = on(child.stderr as Readable, 'data');
+    for await (const [text] of output) if (`${text}`.includes('waits for 2 approvals')) break;
     describeWith('kept-001');
     await fixture.sign();
     expect((await result).stderr).toMatch(/kept-0001 stays: .* may be meant to keep it: .*leave.csv:2 \(kept-001\)/);

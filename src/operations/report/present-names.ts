@@ -64,8 +64,8 @@ export function withNewestPlaces(keys: Iterable<MappedKey>, renames: Names): rea
 }
 
 /**
- * Takes rows under one name, from the oldest to the newest. If that name has passed from one old key to another, returns
- * a row for each of them under its present name. Otherwise returns none.
+ * Takes rows under one name, from the oldest to the newest. If that name has passed from one old key to another,
+ * returns a row for each of them under its present name. Otherwise returns none.
  */
 export function underOwnNames(rows: readonly MappedKey[], renames: Names): readonly MappedKey[] {
   const byObject = new Map<string, MappedKey>();

@@ -98,7 +98,7 @@ export interface RunOptions {
   readonly ledger: Ledger;
   /** Returns the migration of the run as it is now, or undefined if this machine does not know it. */
   readonly currentMigration?: (() => Promise<CurrentMigration | undefined>) | undefined;
-  /** Names the decisions of the migration that fit no object now, or returns null. No key is destroyed while there are any. */
+  /** Names the decisions that fit no object now, or returns null. No key is destroyed while there are any. */
   readonly unclearDecisions?: (() => Promise<string | null>) | undefined;
   /** True if the plan comes from a file, so that other keys may have taken its names since. */
   readonly isPlanSaved?: boolean | undefined;

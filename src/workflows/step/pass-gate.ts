@@ -35,14 +35,14 @@ import { migrationOf, type PlanHead, type PlanItem } from '../../records/plans/m
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
-import type { RunOptions } from '../run/run-interface.ts';
 import { sourceRole } from '../step/item-context.ts';
 import { whyNotRetiredYet } from '../step/later-edits.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 
 export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'devices' | 'salt' | 'clock' | 'moved'> {
   readonly gate: Gate;
-  readonly options: Pick<RunOptions, 'unclearDecisions'>;
+  /** See RunOptions. */
+  readonly options: { readonly unclearDecisions?: (() => Promise<string | null>) | undefined };
 }
 
 /** The fields that the gate adds to the intent of a call in the journal. */
