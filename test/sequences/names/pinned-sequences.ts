@@ -266,4 +266,15 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'revert',
     'relabel source ec',
   ),
+  pin(
+    'a file still needs its old key, and the state has lost the run that has switched it off',
+    'mixed',
+    0,
+    'swap source fixed-aes',
+    'migrate --allow-plaintext --cut-over',
+    'backup',
+    'retire 1',
+    'retire 2',
+    'revert',
+  ),
 ];

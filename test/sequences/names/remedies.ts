@@ -42,6 +42,7 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/keys\.csv:\d+|give it a row in keys\.csv/, correctList],
   [/changed since the decision|leave\.csv(?::\d+|.*(?:fits|names|matches) (?:no|several))/, correctDecisions],
   [/switch the uses on again with the tools of the device/, switchAllOn],
+  [/unless a rollback can allow that again(?!.*keyferry rollback)/, switchAllOn],
   [/give the row a label, an id and a class/, addIds],
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],

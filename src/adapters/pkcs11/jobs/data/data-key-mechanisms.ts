@@ -67,7 +67,9 @@ export async function dataKeyRefusal(
   if (facts.attributes[direction] === true || (isRsa && direction === 'wrap')) return null;
   const onData = direction === 'wrap' ? 'encrypt' : 'decrypt';
   const although = facts.attributes[onData] === true ? `, although it may ${onData} data` : '';
-  return `the ${inWords(facts)} may not ${direction} keys${although}`;
+  const isOff = direction === 'unwrap' && although === '';
+  const remedy = isOff ? '; unless a rollback can allow that again, do so with the tools of the device' : '';
+  return `the ${inWords(facts)} may not ${direction} keys${although}${remedy}`;
 }
 
 async function isAble(token: Token, direction: Direction, name: string, type: number): Promise<boolean> {
