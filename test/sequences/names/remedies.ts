@@ -9,7 +9,7 @@ import type { Computers } from './computers.ts';
 import type { Habit } from './jobs.ts';
 import { changeTags, pointAlias } from './kms.ts';
 import { isSameName, type Name, type NamedKey, publicLabelFor } from './named-key.ts';
-import { listKey, stateInRow, writeManifest, writePapers } from './papers.ts';
+import { leaveKey, listKey, stateInRow, writeManifest, writePapers } from './papers.ts';
 import { hasStatement, isLeft, newStatement } from './statements.ts';
 import { relabelPublicKey, switchOn } from './token.ts';
 import { isPair, type OldKey, standsFor, type World } from './world.ts';
@@ -232,6 +232,10 @@ function stateElsewhere({ world, screen }: Scene): string | null {
   const lacksCell = (old: OldKey): boolean => facts.elsewhere === null && world.rowOf(old)?.statement === null;
   const unstated = world.oldKeys.filter((old) => !hasStatement(world, old) || lacksCell(old) || isRefused(old));
   if (unstated.length === 0) return null;
+  // A key that is to stay behind gets no row, so its decision must count again.
+  const left = screen.includes('write a new reason') ? unstated.filter((old) => isLeft(world, old)) : [];
+  for (const old of left) leaveKey(world, old);
+  if (left.length > 0) return `decide again about ${left.map(({ name }) => name.label).join(' and ')}`;
   if (facts.elsewhere === null) for (const old of unstated) stateInRow(world, old);
   else facts.elsewhere = newStatement(`${STATEMENT} in note ${fixture.nextNumber()}`);
   return `make a statement about the other data of ${unstated.map(({ name }) => name.label).join(' and ')}`;
