@@ -12,6 +12,7 @@ import {
   presentObjectionTo,
 } from '../../gate/assessment/open-keys.ts';
 import type { Places } from '../../gate/assessment/places.ts';
+import { nextStepOf } from '../../gate/assessment/retirement.ts';
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import { type Locator, shownName } from '../../primitives/keys/key-record.ts';
 import { shownObject } from '../../primitives/keys/other-object.ts';
@@ -29,6 +30,8 @@ export interface OpenObject extends TaskObject {
   readonly obstacle?: TaskKind | undefined;
   /** True if the objection holds up only the destruction, so that the wave of the key can go on. */
   readonly isSettled?: true;
+  /** True if the destruction is the next step of such a key. */
+  readonly awaitsDestruction?: boolean;
   /** True if a check has cleared the key for its copy, so that only the work on its listed files is left. */
   readonly isCleared?: true;
   /** Absent for other objects, and for keys of which only the name is known. */
@@ -69,7 +72,8 @@ export function* recordedObjects(
     const last = lastObjectionTo(key);
     if (isUndecided(key, serial) && !isSettled(key, migration)) yield unsettledKey(key);
     else if (isLeftWithResults(key, migration)) yield openKey(key, null);
-    else if (last !== undefined && isUndecided(key, serial)) yield { ...openKey(key, last), isSettled: true };
+    else if (last !== undefined && isUndecided(key, serial))
+      yield { ...openKey(key, last), isSettled: true, awaitsDestruction: nextStepOf(key, migration) === 3 };
   }
   for (const { entry, place } of places.objects)
     if (entry.serial === serial && place === 'toDo') yield otherObject(entry.object, entry.objection ?? ONLY_HERE);

@@ -35,7 +35,7 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
   };
   for (const object of objects) {
     if (object.isSettled) {
-      count(object, { ...DECISION, isDue: false });
+      count(object, { ...DECISION, isDue: object.awaitsDestruction === true });
       continue;
     }
     // The caller of an attempt has chosen the objects, with the list that its stages have used.

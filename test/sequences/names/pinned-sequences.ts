@@ -277,4 +277,13 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'retire 2',
     'revert',
   ),
+  pin(
+    'the row of a file names the wrong key, and both keys are switched off',
+    'mixed',
+    0,
+    'swap source fixed-aes',
+    'migrate --allow-plaintext --cut-over',
+    'retire 1',
+    'retire 2',
+  ),
 ];
