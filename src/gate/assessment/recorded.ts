@@ -12,7 +12,8 @@ type Key = Parameters<Ledger['find']>[0];
 
 export const objectionTo = (ledger: Ledger, key: Key): Objection | undefined => ledger.find(key)?.objection;
 
-export const hasArrived = (ledger: Ledger, key: Key): boolean => ledger.find(key)?.arrival !== undefined;
+/** True if the key, or an earlier one with its name, has a copy or a successor. */
+export const hasArrived = (ledger: Ledger, key: KeyView): boolean => ledger.findOrNamesake(key)?.arrival !== undefined;
 
 /** True if the device shows the key as the ledger has last seen it, as far as its route depends on that. */
 export function isAsLastSeen(ledger: Ledger, key: KeyView): boolean {
