@@ -370,4 +370,11 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     start: 2,
     steps: ['retire 2', 'edit manifest add invoice', 'migrate'],
   },
+  {
+    name: 'all keys have copies, and a row of the manifest names a key that no device has',
+    theme: 'moved-files',
+    victim: 'kek',
+    start: 2,
+    steps: ['edit manifest add invoice', 'edit row invoice aes', 'migrate'],
+  },
 ];

@@ -15,6 +15,7 @@ import { type Caller, withDevicePool } from '../caller.ts';
 import { KeptHistory } from '../project/kept-history.ts';
 import type { MigrationDocument } from '../report/documents.ts';
 import type { Follow } from '../runs/start-run.ts';
+import { blockedTask } from '../status/command-tasks.ts';
 import type { Progress } from '../status/next-command.ts';
 import { isOver } from '../status/run-record.ts';
 import { type ConsentOption, optionsOf, type Task } from '../status/tasks.ts';
@@ -188,7 +189,10 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   if (runs.length > 0 && !hasOpenFile) await planned.planAwaitedCutOvers();
   const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options, runs });
   const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes, ...needless] };
-  const ending = endingOf(command, { ...partsOf(draft), check: report, cutOverKeys: cutOverKeys || undefined });
+  const parts = { ...partsOf(draft), cutOverKeys: cutOverKeys || undefined };
+  // The check only asks whether data stays readable. Blocked work, such as a wrong row, may still need the old device.
+  if (report.canGo && saved === undefined && planned.isBlocked) return endingOf(command, parts, [blockedTask()]);
+  const ending = endingOf(command, { ...parts, check: report });
   return { ...ending, tasksIn: remaining.tasksIn.bind(remaining), forgottenCutOvers: planned.forgottenCutOvers };
 }
 

@@ -78,6 +78,11 @@ export class PlannedStages {
     return this.stages.some((stage) => expectsWork(this.statusOf(stage)) || this.consentFor(stage).isRereading);
   }
 
+  /** The blocks of a stage that waits for an earlier one do not count. */
+  get isBlocked(): boolean {
+    return this.statuses.some((status) => status.state !== 'later' && isBlocked(status));
+  }
+
   /** True for a cut-over that needs no plan, because the plan of its conversion has found each file in place. */
   isCutOverAlready({ name, input }: Stage): boolean {
     return name === 'cut-over' && this.#finished.has(input?.manifest);

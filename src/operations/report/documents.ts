@@ -415,7 +415,7 @@ export interface MigrationDocument extends OpenWorkDocument {
   readonly waitingFor: readonly Wait[];
   /** Only after the check of `migrate`: the objects that need the old device, and that no list names. */
   readonly unlisted?: { readonly count: number; readonly text: string } | undefined;
-  /** Null if the command has ended before its check. */
+  /** Null if the command has ended before its check, or if only blocked work still needs the old device. */
   readonly check: Omit<CheckDocument, 'items' | 'unusedRows'> | null;
   /** Only for `retire`, if it has started no new run: the number of keys at each point of their retirement. */
   readonly standing?:

@@ -14,6 +14,8 @@ import { taskAbout } from './working-keys.ts';
 
 export const signaturesTask = (...remarks: readonly string[]): Task => newTask('signatures', { remarks });
 
+export const blockedTask = (): Task => newTask('blocked');
+
 export const unlistedTasks = (objects: readonly TaskObject[]): readonly Task[] => tasksFor('unlisted', objects);
 
 /** `words` has the consent that each blocked file needs. */

@@ -99,6 +99,8 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   simulated: (task, { from, to }) =>
     `"${from.name}" is still needed for ${which(task, 'object')}, because "${to.name}" is simulated. Only a real device can take the place of "${from.name}".`,
   decision: needInWords,
+  blocked: (_task, { from }) =>
+    `The migration asks for work that the plan has blocked. Keep "${from.name}" until you have removed the cause, or have taken that work out of the migration.`,
   certificates,
   'changed-certificates': (task) =>
     `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so keyferry rejects them.`,

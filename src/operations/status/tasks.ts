@@ -45,6 +45,7 @@ const KINDS = {
   'unlisted-versions': { who: 'operator', wait: 'decision' },
   simulated: { who: 'operator', wait: 'decision', hasNoCommand: true },
   decision: { who: 'owners', wait: 'decision' },
+  blocked: { who: 'operator', wait: null },
   certificates: { who: 'certificate-authority', wait: 'certificates' },
   'changed-certificates': { who: 'owners', wait: 'certificates' },
   'shared-iv': { who: 'owners', wait: 'decision' },
