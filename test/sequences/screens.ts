@@ -65,7 +65,7 @@ function doByHand(fixture: Fixture, step: string): void {
 }
 
 /** Undoes the cut-over of one file by hand. */
-function putBack(path: string): void {
+export function putBack(path: string): void {
   rmSync(`${path}.reencrypted.json`);
   renameSync(`${path}.original`, path);
   for (const name of readdirSync(dirname(path)).filter((each) => each.endsWith('.new'))) {

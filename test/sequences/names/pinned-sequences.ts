@@ -286,4 +286,11 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'retire 1',
     'retire 2',
   ),
+  pin(
+    'the state is lost after the cut-over of a file, and the new HSM is restored under another serial number',
+    'mixed',
+    2,
+    'revert',
+    'restore target fixed-aes',
+  ),
 ];

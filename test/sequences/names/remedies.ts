@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs';
 import { type Operator, wordsOf } from '../operator.ts';
 import { STATEMENT } from '../papers.ts';
+import { putBack } from '../screens.ts';
 import { KEYS } from '../themes.ts';
 import { renameOldKey } from './accidents.ts';
 import { newLabelFor } from './applications.ts';
@@ -48,6 +49,7 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
   [/delete (\/\S+) and its \.reencrypted\.json by hand/, discardResult],
+  [/no open device has the serial .*if that run is lost, .* give (\/\S+)\.original its old name/, undoCutOver],
   [/under "trust"|statement about trust|trust-statement/, stateTrust],
   [/in other words|[Tt]ake step 2 again|write a new statement into the input "unused"/, stateAgain],
   [/unused: "no application has used/, stateAgain],
@@ -205,6 +207,13 @@ function discard(_scene: Scene, [, path = '']: RegExpExecArray): string {
 function discardResult(scene: Scene, match: RegExpExecArray): string {
   rmSync(`${match[1]}.json`, { force: true });
   return discard(scene, match);
+}
+
+/** With its state directory, the operator would roll the run back instead. */
+function undoCutOver({ world }: Scene, [, path = '']: RegExpExecArray): string | null {
+  if (!world.facts.hasForgotten) return null;
+  putBack(path);
+  return `put back ${path}`;
 }
 
 function stateTrust(scene: Scene): string | null {
