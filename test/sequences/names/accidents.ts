@@ -127,7 +127,13 @@ function deleteOldKey(world: World, old: OldKey | undefined): void {
   if (old === undefined || key === undefined || !isSpare(world, old)) return;
   world.store('source').remove(world.fixture.path('source'), key);
   old.isDeleted = true;
+  // A key that has got a second name and has lost the first one between two commands has simply been renamed.
+  const heir = secondNameOf(world, old);
+  if (heir?.earlierCommands === commandsIn(world)) heir.formerNames.push(...old.formerNames, old.name);
 }
+
+const commandsIn = ({ fixture }: World): number =>
+  fixture.transcript.filter((entry) => entry.startsWith('  $ keyferry')).length;
 
 function leave(world: World, old: OldKey | undefined): void {
   if (old === undefined || world.onSource(old) === undefined || !isSpare(world, old)) return;
@@ -177,10 +183,11 @@ export async function generateKey(
     else world.facts.strangers.add(key.material);
 }
 
-function addOldKey({ facts, hasKms }: World, kind: KeyName, material: string, name: Name, label: string): void {
+function addOldKey(world: World, kind: KeyName, material: string, name: Name, label: string): void {
+  const { facts, hasKms } = world;
   const publicLabel = KEYS[kind].type === 'ec' && !hasKms ? label : undefined;
   const past = { formerNames: [], successors: [], forgottenSuccessors: 0, waiting: newWaiting(), isDeleted: false };
-  facts.oldKeys.push({ kind, material, name, publicLabel, ...past });
+  facts.oldKeys.push({ kind, material, name, publicLabel, earlierCommands: commandsIn(world), ...past });
 }
 
 /** The newest old key gets the row of a deleted one. The application writes its file again if nothing reads it. */
