@@ -1,6 +1,6 @@
 /** Recognises the listed files that only a key which stays behind can read. */
 import type { Pin } from '../../plan/saved/pin.ts';
-import { formsOfName } from '../../primitives/keys/key-name.ts';
+import { formsOfKey, formsOfName } from '../../primitives/keys/key-name.ts';
 import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 import type { Names } from '../../records/identity/names.ts';
 import type { LeaveList } from '../../records/ledger/leave-list.ts';
@@ -14,7 +14,9 @@ export function namesOfLeftKeys(keys: readonly SurveyedKey[], leave: LeaveList, 
     if (hasSuccessor(key) || leave.find(namedKey(key.record))?.value !== 'leave') others.push(key.record);
     else for (const form of names.formsOf(key.record.locator)) left.add(form);
   }
-  for (const { locator } of left.size === 0 ? [] : others) for (const form of names.formsOf(locator)) left.delete(form);
+  // A row that is older than a rename still means the other key, also if a left key has taken that name.
+  for (const { locator } of left.size === 0 ? [] : others)
+    for (const form of names.allNames(locator).flatMap(formsOfKey)) left.delete(form);
   return left;
 }
 
