@@ -127,9 +127,20 @@ function deleteOldKey(world: World, old: OldKey | undefined): void {
   if (old === undefined || key === undefined || !isSpare(world, old)) return;
   world.store('source').remove(world.fixture.path('source'), key);
   old.isDeleted = true;
-  // A key that has got a second name and has lost the first one between two commands has simply been renamed.
-  const heir = secondNameOf(world, old);
-  if (heir?.earlierCommands === commandsIn(world)) heir.formerNames.push(...old.formerNames, old.name);
+  old.earlierCommands = commandsIn(world);
+  noteRename(world, old.material);
+}
+
+/** If a key gets a second name and loses its first one between two commands, it has simply been renamed. */
+function noteRename(world: World, material: string): void {
+  const fresh = world.facts.oldKeys.filter(
+    (each) => each.material === material && each.earlierCommands === commandsIn(world),
+  );
+  const [old, twin] = [fresh.find(({ isDeleted }) => isDeleted), fresh.findLast(({ isDeleted }) => !isDeleted)];
+  if (old === undefined || twin === undefined || world.indexOf(old) > world.indexOf(twin)) return;
+  old.formerNames.push(old.name);
+  Object.assign(old, { name: twin.name, publicLabel: twin.publicLabel, isDeleted: false, earlierCommands: null });
+  Object.assign(twin, { isDeleted: true, earlierCommands: null });
 }
 
 const commandsIn = ({ fixture }: World): number =>
@@ -164,6 +175,7 @@ function duplicate({ world, device, old, key }: Victim): void {
   world.store(device).duplicate(world.fixture.path(device), key, name);
   if (device === 'source') addOldKey(world, old.kind, key.material, name, publicLabelFor(name.label));
   else if (key.aliases === undefined) world.facts.duplicates.push(key.material);
+  noteRename(world, key.material);
 }
 
 const generate = ({ world, device, old }: Victim, name: Name, publicLabel?: string): Promise<void> =>

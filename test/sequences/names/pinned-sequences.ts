@@ -293,4 +293,20 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'revert',
     'restore target fixed-aes',
   ),
+  pin(
+    'a key that stays behind takes the label by which a manifest means another key',
+    'mixed',
+    0,
+    'leave source aes',
+    'check',
+    'swap source aes',
+  ),
+  pin(
+    'a replaced key gets a second name, and loses its first one before the next command',
+    'statements',
+    0,
+    'migrate --allow-plaintext --cut-over',
+    'second-name source fixed-aes',
+    'delete source fixed-aes',
+  ),
 ];

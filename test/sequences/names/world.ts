@@ -17,8 +17,8 @@ export interface OldKey {
   readonly material: string;
   name: Name;
   readonly formerNames: Name[];
-  /** The number of commands that had run when the key was made. */
-  readonly earlierCommands: number;
+  /** The number of commands that had run when the key was made or deleted. Null after a rename by these two. */
+  earlierCommands: number | null;
   /** Only for a pair on a token. */
   publicLabel: string | undefined;
   /** True if the row only follows a new label that somebody has given to the private key alone. */
