@@ -159,7 +159,8 @@ describe('a migration from SoftHSM to a KMS in another process', () => {
     expect(plan.stdout).toMatch(/appends zero bytes to some private keys/);
     const run = await fixture.run(['run', 'pairs.yaml', '-i', 'prefix=padded-', '--yes', '--json']);
     expect(run.code).toBe(1);
-    expect(run.stderr).toMatch(/has not the length or the form of its key spec/);
+    const status = await fixture.run(['status', JSON.parse(run.stdout).run, '--items', '--json']);
+    expect(status.stdout).toMatch(/has not the length or the form of its key spec/);
     const left = (await keysInKms(join(dir, 'served'))).filter(({ label }) => label === padded.label);
     expect(left.map(({ state, aliases }) => [state, aliases])).toEqual([['PendingDeletion', []]]);
     expect(token.objects().sort()).toEqual([...objects].sort());
