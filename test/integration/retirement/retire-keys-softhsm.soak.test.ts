@@ -159,7 +159,7 @@ it('the last step waits, asks two people, and destroys only unused keys that hav
   expect(early['payments-aes']).toMatch(/^unused since .*, and may be destroyed after /);
   // Either the clock was set back, or the state directory belongs to another computer.
   const past = await atDay(-2, () => reasons('retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing'));
-  expect(past['payments-aes']).toMatch(/in the future; correct the clock/);
+  expect(past['payments-aes']).toMatch(/in the future; make sure that the clock of this computer is right/);
   const elsewhere = ['retire-keys-3-destroy.yaml', '-i', 'elsewhere=nothing', '--home', 'other'];
   expect((await atDay(31, () => reasons(...elsewhere)))['payments-aes']).toMatch(
     /^no run in this state directory has retired/,
