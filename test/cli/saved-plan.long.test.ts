@@ -51,7 +51,7 @@ async function withEveryStage(): Promise<MigrationFixture> {
   await fixture.fill('data-', 1, { isExportable: false });
   await fixture.fill('web-', 1, { type: 'ec-p256', isExportable: false });
   const files = filesUnder(fixture);
-  for (const key of ['data-0001', 'pay-0001']) files.add(`${key}.bin`, 'aes-cbc', randomBytes(100), { key });
+  for (const key of ['data-0001', 'pay-0001']) files.add(`${key}.bin`, 'aes-gcm', randomBytes(100), { key });
   fixture.describe(`data: ${files.writeManifest()}\n${INPUTS}\n${QUORUM}\n${trusting('web-0001')}`);
   return fixture;
 }
@@ -74,7 +74,7 @@ describe('a plan that two people have signed', () => {
       expect([action, signal], stdout + stderr).toEqual([action, 'SIGKILL']);
     }
     expect(await fixture.json(4, ...run)).toMatchObject({
-      waitingFor: [{ what: 'certificates', text: expect.stringContaining('make a new plan: keyferry migrate --out') }],
+      waitingFor: [{ what: 'certificates', text: expect.stringContaining('run: keyferry migrate friday.plan') }],
     });
     expect(await fixture.labels('target')).toEqual(['data-0001', 'pay-0001', 'pay-0002', 'web-0001']);
     expect(await fixture.json(4, ...run)).toMatchObject({ runs: [], digest });
@@ -84,10 +84,7 @@ describe('a plan that two people have signed', () => {
     expect([checked.runs, checked.approvals]).toEqual([Array(5).fill(expect.any(String)), 10]);
 
     fixture.certify();
-    expect(await fixture.json(4, ...run)).toMatchObject({ runs: [] });
-    await save(fixture, 'later.plan');
-    await fixture.sign('later.plan');
-    expect(work(await fixture.migrate(0, 'later.plan'))).toEqual({ certificates: 1 });
+    expect(work(await fixture.migrate(0, 'friday.plan'))).toEqual({ certificates: 1 });
   });
 
   test('touches no key that has appeared since, and names it', async () => {

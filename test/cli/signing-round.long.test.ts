@@ -192,6 +192,9 @@ describe('the signed plan of a wave', () => {
       expect(nextOn(await office.type(4, nextOn(await office.signRound(screen))))).toBe(`migrate ${wave}.plan`);
     }
     expect(nextOn(await office.type(0, 'overview'))).toBe('migrate 1.plan');
+    const task = expect.objectContaining({ what: 'certificates', command: 'keyferry migrate 1.plan' });
+    expect((await office.migrate(4, '1.plan')).openWork).toContainEqual(task);
+    expect((await office.json(0, 'overview')).openWork).toContainEqual(task);
     office.certify();
     const late = join(office.dir, 'late');
     mkdirSync(late);

@@ -120,7 +120,14 @@ const isSaving = ({ out, wantsPlan }: MigrateOptions): boolean => out !== undefi
 async function open(caller: Caller, asked: MigrateOptions, callbacks: MigrationCallbacks): Promise<Command> {
   const saved = await savedPlanOf(asked);
   const wave = saved === undefined ? asked.wave : (saved.head.wave ?? undefined);
-  const options = { ...asked, wave, dryRun: asked.dryRun || isSaving(asked), history: new KeptHistory() };
+  const dryRun = asked.dryRun || isSaving(asked);
+  const options = {
+    ...asked,
+    wave,
+    awaitsCertificates: saved?.head.awaitsCertificates,
+    dryRun,
+    history: new KeptHistory(),
+  };
   return { work: await openMigration(caller, options, callbacks.follow), options, callbacks, saved, runs: [] };
 }
 

@@ -109,8 +109,10 @@ export async function followedBy(work: OpenMigration, ledger: Ledger): Promise<F
   return { ...found, from, to, sharedLabels };
 }
 
-export const remedied = ({ options }: OpenMigration, tasks: readonly Task[], migration: FollowedMigration) =>
-  withRemedies(tasks, migration, { wave: options.wave, planFile: options.plan });
+export function remedied(work: OpenMigration, tasks: readonly Task[], migration: FollowedMigration): readonly Task[] {
+  const { wave, plan: planFile, awaitsCertificates } = work.options;
+  return withRemedies(tasks, migration, { wave, planFile, awaitsCertificates });
+}
 
 function unlistedIn(tasks: readonly Task[], migration: FollowedMigration): MigrationDocument['unlisted'] {
   const task = tasks.find(({ kind }) => kind === 'unlisted');

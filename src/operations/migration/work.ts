@@ -10,6 +10,8 @@ export interface MigrationOptions extends SessionOptions {
   readonly wave?: string | undefined;
   /** The path of a plan file. The command then does only what that file has promised. */
   readonly plan?: string | undefined;
+  /** Comes from the head of that file. */
+  readonly awaitsCertificates?: boolean | undefined;
   readonly dryRun: boolean;
   readonly concurrency?: number | undefined;
   /** True if the document of each stage lists every item. */

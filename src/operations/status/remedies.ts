@@ -12,12 +12,15 @@ import type { Decisions } from '../../records/decisions/decisions.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { type Answer, entriesFor, unansweredEntries } from './offered-decisions.ts';
 import { TASK_KINDS, type Task, type TaskKind, type TaskObject } from './tasks.ts';
+import { isAboutCertificates } from './wave-plan.ts';
 
 /** Tells how the operator calls `migrate`. */
 export interface Invocation {
   readonly wave?: string | undefined;
   /** The path of the plan file that the command has run. */
   readonly planFile?: string | undefined;
+  /** True if that plan stores the certificates that arrive later. */
+  readonly awaitsCertificates?: boolean | undefined;
 }
 
 export const withWave = (command: string, wave: string | undefined): string =>
@@ -69,7 +72,8 @@ function commandFor({ kind, isDue, values }: Task, how: Invocation): Pick<Task, 
   // The file that keeps the key can belong to any wave.
   if (kind === 'not-retired' && values.includes('untried-data')) return { command: 'migrate' };
   if (option !== undefined) return { command: `${migrateCommand(how)} --${option}` };
-  if (how.planFile === undefined) return { command: migrateCommand(how) };
+  if (how.planFile === undefined || (how.awaitsCertificates && isAboutCertificates(kind)))
+    return { command: migrateCommand(how) };
   // A plan file does only what it has promised, and a new input may outdate it.
   if (isStatement) return { command: 'check' };
   return { command: `${withWave('migrate', how.wave)} --out FILE`, needsNewPlan: true };

@@ -3,6 +3,7 @@
  * files of the migration, and reads no device, so all commands and pages agree.
  */
 
+import { resolve } from 'node:path';
 import { canRetireKeys } from '../../device/migration-abilities.ts';
 import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
 import { type Places, placesIn } from '../../gate/assessment/places.ts';
@@ -70,9 +71,12 @@ export function standingOf(known: KnownRuns, migration: FollowedMigration, optio
       { isDue: next.step === 3 },
     ),
   ]);
+  const { wave, planFile } = next;
+  const plan =
+    planFile === undefined ? undefined : known.planFiles?.find(({ path }) => resolve(path) === resolve(planFile));
   return {
     migration,
-    tasks: withRemedies(all, migration, { wave: next.wave, planFile: next.planFile }),
+    tasks: withRemedies(all, migration, { wave, planFile, awaitsCertificates: plan?.head.awaitsCertificates }),
     next: withCutOver(next, all, migration),
   };
 }
