@@ -19,6 +19,12 @@ export const CONSENTS = ['--allow-plaintext', '--cut-over'];
 /** With a quorum, each stage takes one command. */
 const MAX_COMMANDS = 20;
 
+/** If the next command saves a plan for the approvers, only the first task names the consent. */
+function asksFor(consent: string, screen: string): boolean {
+  const task = new RegExp(`left to do, in this order\\.\\s+1\\. .* ${consent}[^]*Next: keyferry migrate.* --out`);
+  return new RegExp(`keyferry migrate.* ${consent}`).test(screen) || task.test(screen);
+}
+
 interface WayOptions {
   /** The operator gives these consents without being asked. */
   readonly consents?: readonly string[];
@@ -69,9 +75,7 @@ export class Way {
       const said = await this.#type(['migrate', ...args, ...this.#consents, '--yes']);
       if (said.signal !== null) continue;
       const screen = screenOf(said);
-      const consent = consents.find(
-        (each) => new RegExp(`keyferry migrate.* ${each}`).test(screen) && !this.#consents.includes(each),
-      );
+      const consent = consents.find((each) => asksFor(each, screen) && !this.#consents.includes(each));
       if (/waits for signatures|The plan needs \d|The signatures of the plan|to sign the plan/.test(screen)) {
         const [, run = SAVED_PLAN] = /Run (\S+) waits for signatures/.exec(screen) ?? [];
         await this.#operator.sign('home', run);
