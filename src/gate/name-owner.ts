@@ -39,9 +39,9 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
   const { ledger } = context;
   const { locator } = old.record;
   // Other devices choose the ids of their keys themselves.
-  const name = conventionsOf(old.bound.settings).isToken ? copyName : { label: copyName.label };
-  if ([...ledger.names.allNames(locator), chosenName(ledger, old.record)].some((each) => fits(name, each)))
-    return undefined;
+  const name: Name = conventionsOf(old.bound.settings).isToken ? copyName : { label: copyName.label };
+  const ownNames = [...ledger.names.allNames(locator), chosenName(ledger, old.record), ...laterName(ledger, old.entry)];
+  if (ownNames.some((each) => fits(name, each))) return undefined;
 
   const own = context.indexOf(old.bound.role);
   const recorded = (await entriesByChosenLabel(own, ledger)).get(name.label) ?? [];
@@ -62,6 +62,22 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
       // A key that is switched off cannot show its material, and the name of the copy is hint enough.
       if ((await old.compare(old.bound, key))?.isSame !== false) return key;
     }
+  return name.id === undefined ? undefined : await twinWithCopy(own, ledger, old);
+}
+
+/**
+ * A check records the new name of a copy only at its end. So a copy whose name nothing explains may be the one that a
+ * run has made for another key with this material.
+ */
+async function twinWithCopy(own: DeviceIndex, ledger: Ledger, old: OldKey): Promise<Locator | undefined> {
+  if (old.entry !== undefined && hasOwnCopy(old.entry)) return undefined;
+  const hasCopies = own.once('has copies', async () => [...ledger.allKeys()].some(hasOwnCopy));
+  if (!(await hasCopies)) return undefined;
+  for await (const material of old.materials(old.bound))
+    for (const locator of await own.withMaterial(material)) {
+      const entry = locator.class === old.record.locator.class ? ledger.find({ locator }) : undefined;
+      if (entry?.arrival?.kind === 'copy' && hasOwnCopy(entry)) return locator;
+    }
   return undefined;
 }
 
@@ -74,6 +90,12 @@ interface Candidate {
 }
 
 const hasOwnCopy = ({ arrival }: KeyEntry): boolean => arrival !== undefined && arrival.by.run !== null;
+
+/** Returns the present name of the copy that a run has made for this key, if somebody has renamed that copy. */
+function laterName({ names }: Ledger, entry: KeyEntry | undefined): readonly Locator[] {
+  const copy = entry !== undefined && hasOwnCopy(entry) ? entry.arrival?.locator : undefined;
+  return copy !== undefined && names.formerNames(copy).length > 0 ? [copy] : [];
+}
 
 /** Lists the keys that have arrived, by each label that their copies may have got. */
 function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<ReadonlyMap<string, readonly Candidate[]>> {
@@ -88,7 +110,7 @@ function entriesByChosenLabel(own: DeviceIndex, ledger: Ledger): Promise<Readonl
         entry.destroyed !== undefined ||
         displaced.has(entry) ||
         (doubted.size > 0 && doubted.has(locatorName(locator)));
-      for (const name of [chosenName(ledger, entry), ...ledger.names.formerNames(locator)])
+      for (const name of [chosenName(ledger, entry), ...ledger.names.formerNames(locator), ...laterName(ledger, entry)])
         addTo(candidates, name.label, { entry, name, isUnseen });
     }
     return candidates;
