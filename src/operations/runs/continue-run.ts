@@ -136,10 +136,10 @@ export async function takeRun<Result>(
     const secrets = { secrets: 'if-given' } as const;
     const options = isHelp ? given : await withDevicesOf(caller, given, owned.journal);
     const pinned = await pinnedPlaybook(plan, options);
+    const purpose = !isUndoing ? 'continue' : isMoving ? 'rollback' : 'cancel';
     // A worker has no project.
     if (owned.sharedWork && !isHelp && !isWorker) {
       const { requireOwnFolderOfRun } = await import('../project/former-folder.ts');
-      const purpose = !isUndoing ? 'continue' : isMoving ? 'rollback' : 'cancel';
       await requireOwnFolderOfRun(owned.journal, pinned, { options: given, purpose, states });
     }
     const { findMovedFiles } = await import('../project/find-moved-files.ts');
@@ -148,7 +148,7 @@ export async function takeRun<Result>(
     const bind = { options, concurrency, plan, moved, ...secrets, ...(isMoving ? { run, isAlone } : {}) };
     const bound = await bindPlaybook(caller, pinned, bind);
     try {
-      requirePlanDevices(run, plan, bound, isUndoing && !isMoving);
+      requirePlanDevices(run, plan, bound, purpose);
       if (!isUndoing) await requireNoLeak(bound, itemsOf(owned, states));
       if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
@@ -185,15 +185,24 @@ export async function takeRun<Result>(
 }
 
 /** A run cannot go on with an HSM that was restored under another serial number, but it must be able to end there. */
-function requirePlanDevices(run: string, plan: PlanHead, { devices, ledger }: BoundPlaybook, isEnding: boolean): void {
+function requirePlanDevices(
+  run: string,
+  plan: PlanHead,
+  { devices, ledger }: BoundPlaybook,
+  purpose: 'continue' | 'rollback' | 'cancel',
+): void {
   const restored = withRestoredSerials(plan.devices, devices, ledger.names);
   checkPlanDevices({ devices: restored }, devices);
   const moved = restored.find((each) => !plan.devices.includes(each));
-  if (moved === undefined || isEnding) return;
+  if (moved === undefined || purpose === 'cancel') return;
+  const way =
+    purpose === 'rollback'
+      ? 'Undo its work by hand. For a retirement, switch the uses on again with the tools of the device, and run keyferry check. End the run first'
+      : 'Start its work again, after you have ended it';
   throw new KeyferryError(
     'plan-devices',
     `Run ${run} was planned before ${moved.name} was restored under the serial number ${moved.serial}; nothing was done.`,
-    { hint: `Start its work again, after you have ended it if it is unfinished: keyferry cancel ${run}` },
+    { hint: `${way} if it is unfinished: keyferry cancel ${run}` },
   );
 }
 

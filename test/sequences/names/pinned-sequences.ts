@@ -309,4 +309,20 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'second-name source fixed-aes',
     'delete source fixed-aes',
   ),
+  pin(
+    'a successor is lost after step 1, and the old HSM is restored under another serial number',
+    'statements',
+    2,
+    'regenerate target fixed-aes',
+    'check',
+    'restore source aes',
+  ),
+  pin(
+    'the copy of a pair gets another id while its second name still has no copy',
+    'copies',
+    1,
+    'second-name source ec',
+    'migrate --wave rest',
+    'renumber target ec',
+  ),
 ];

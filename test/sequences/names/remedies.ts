@@ -1,5 +1,5 @@
 /** Answers the screens about names as an operator does: with the tools of the devices, and in the papers. */
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { type Operator, wordsOf } from '../operator.ts';
 import { STATEMENT } from '../papers.ts';
 import { putBack } from '../screens.ts';
@@ -33,6 +33,7 @@ interface Complaint extends Scene {
 type Remedy<Subject> = readonly [words: RegExp, act: (subject: Subject, match: RegExpExecArray) => string | null];
 
 const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
+const BY_VENDOR = /switch the uses on again with the tools of the device/;
 const RETRY = /(?<=finish it with: )keyferry retry \d{8}-\d{6}-[0-9a-f]{6}/;
 const ADOPTION = /adopt that key with: (keyferry run .*?prefix=(\S+))/g;
 
@@ -42,14 +43,14 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/Next: keyferry evidence/, correctList],
   [/keys\.csv:\d+|give it a row in keys\.csv/, correctList],
   [/changed since the decision|leave\.csv(?::\d+|.*(?:fits|names|matches) (?:no|several))/, correctDecisions],
-  [/switch the uses on again with the tools of the device/, switchAllOn],
+  [BY_VENDOR, switchAllOn],
   [/unless a rollback can allow that again(?!.*keyferry rollback)/, switchAllOn],
   [/give the row a label, an id and a class/, addIds],
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
   [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
   [/delete (\/\S+) and its \.reencrypted\.json by hand/, discardResult],
-  [/no open device has the serial .*if that run is lost, .* give (\/\S+)\.original its old name/, undoCutOver],
+  [/(?:if that run is lost,|has no record of it:) move the file [^;]* give (\/\S+)\.original its old/, undoCutOver],
   [/under "trust"|statement about trust|trust-statement/, stateTrust],
   [/in other words|[Tt]ake step 2 again|write a new statement into the input "unused"/, stateAgain],
   [/unused: "no application has used/, stateAgain],
@@ -86,8 +87,11 @@ export async function applyRemedies(scene: Scene): Promise<boolean> {
   if (steps.length > 0) return true;
   const command =
     adoptionOn(scene) ?? checkWithoutLostComputer(scene) ?? RETRY.exec(screen)?.[0] ?? ROLLBACK.exec(screen)?.[0];
-  if (command !== undefined) await operator.type('home', wordsOf(command).slice(1));
-  return command !== undefined;
+  if (command === undefined) return false;
+  const { stderr } = await operator.type('home', wordsOf(command).slice(1));
+  const byHand = BY_VENDOR.test(stderr) ? switchAllOn(scene) : null;
+  if (byHand !== null) world.fixture.transcript.push(byHand);
+  return true;
 }
 
 /** A computer that has lost its state directory cannot take back its objections, so it counts as gone. */
@@ -211,7 +215,7 @@ function discardResult(scene: Scene, match: RegExpExecArray): string {
 
 /** With its state directory, the operator would roll the run back instead. */
 function undoCutOver({ world }: Scene, [, path = '']: RegExpExecArray): string | null {
-  if (!world.facts.hasForgotten) return null;
+  if (!world.facts.hasForgotten || !existsSync(`${path}.original`)) return null;
   putBack(path);
   return `put back ${path}`;
 }
