@@ -325,4 +325,17 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'migrate --wave rest',
     'renumber target ec',
   ),
+  {
+    ...pin(
+      'two successors have one label, and their CSRs would have one file',
+      'successors',
+      1,
+      'rotate source bare-ec',
+      'migrate --allow-plaintext --cut-over',
+      'retire 1',
+      'retire 2',
+      'swap source fixed-aes',
+    ),
+    habit: 'consent',
+  },
 ];

@@ -1,5 +1,5 @@
 /** Answers the screens about names as an operator does: with the tools of the devices, and in the papers. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, renameSync, rmSync } from 'node:fs';
 import { type Operator, wordsOf } from '../operator.ts';
 import { STATEMENT } from '../papers.ts';
 import { putBack } from '../screens.ts';
@@ -48,7 +48,8 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/give the row a label, an id and a class/, addIds],
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],
-  [/(\/\S+)(?: is left from an earlier re-encryption; delete it| already exists, but is not)/g, discard],
+  [/(\/\S+) is left from an earlier re-encryption; delete it/g, discard],
+  [/(\/\S+) already exists, but is not [^;]*; rename that file/g, renameFile],
   [/delete (\/\S+) and its \.reencrypted\.json by hand/, discardResult],
   [/(?:if that run is lost,|has no record of it:) move the file [^;]* give (\/\S+)\.original its old/, undoCutOver],
   [/under "trust"|statement about trust|trust-statement/, stateTrust],
@@ -206,6 +207,12 @@ function correctManifest({ world }: Scene): string | null {
 function discard(_scene: Scene, [, path = '']: RegExpExecArray): string {
   rmSync(path, { force: true });
   return `discard ${path}`;
+}
+
+function renameFile({ world }: Scene, [, path = '']: RegExpExecArray): string | null {
+  if (!existsSync(path)) return null;
+  renameSync(path, `${path}.${world.fixture.nextNumber()}`);
+  return `rename ${path}`;
 }
 
 function discardResult(scene: Scene, match: RegExpExecArray): string {

@@ -123,8 +123,8 @@ async function existingRequest(file: string, spki: Uint8Array, like: KeyRef | un
   return undefined;
 }
 
-const taken = (file: string): string =>
-  `${file} already exists, but is not a CSR of this key; move it to another folder`;
+/** The file may be that of another successor with this label. If it left the folder, migrate would write it again. */
+const taken = (file: string): string => `${file} already exists, but is not a CSR of this key; rename that file`;
 
 /** The hash that is as strong as the curve (NIST SP 800-57 Part 1, table 3). All other keys take SHA-256. */
 const HASHES: Readonly<Record<string, SignatureHash>> = {

@@ -19,7 +19,7 @@ function spkiIn(text: string): Uint8Array | null {
 const FILES = new PublicFiles('public key', spkiIn);
 
 const taken = (file: string): string =>
-  `${file} already exists, but is not the public key of this key; move it to another folder`;
+  `${file} already exists, but is not the public key of this key; rename that file`;
 
 /** `spkiOf` returns the public key of a private key on the device (SPKI, DER). */
 export const writePublicKeyBy = <Connection extends ActingConnection>(
