@@ -111,6 +111,8 @@ function withMapping(world: World, old: OldKey, mapping: readonly MappingRow[]):
   const failures = rows.flatMap((row) =>
     ways.flatMap(({ name, finds }) => {
       if (name === 'alias' && isDeletedAlias(row, keys)) return [];
+      // Only the run that has brought a key knows its alias. Without that run, the row has just the ARN.
+      if (name === 'alias' && row.alias === '' && world.facts.hasForgotten) return [];
       const failure = whyUseless(
         world,
         old,
