@@ -109,4 +109,4 @@ test('five teams, four waves and two approvers take at most 32 commands and thre
   expect(labelsOn('new', CLASS.PRIVATE_KEY)).toEqual(pairs.sort());
   expect(labelsOn('new', CLASS.CERTIFICATE)).toEqual(expect.arrayContaining(pairs));
   expect(readdirSync(files.dir).filter((name) => name.endsWith('.original'))).toHaveLength(6);
-}, 240_000);
+});
