@@ -9,9 +9,7 @@ import { discardOf } from './assessment/dossier.ts';
 import type { GateContext } from './context.ts';
 import { describe } from './copy/describe.ts';
 import type { CopyDescription } from './copy/description.ts';
-import type { DeviceIndex } from './device-index.ts';
-import { findSubstitute, isPretence, pretenceOf, type SubstituteSearch } from './find-substitute.ts';
-import { chosenName } from './name-owner.ts';
+import { chosenName } from './names/name-owner.ts';
 import { OldKey } from './old-key.ts';
 import {
   type CopyKind,
@@ -23,8 +21,10 @@ import {
   kindOfKeyQuestion,
   type Question,
 } from './questions.ts';
-import { isImportedCopy, noSubstitute, type Substitute } from './substitute.ts';
-import { DAY_MS } from './waiting-time.ts';
+import { DAY_MS } from './retirement/waiting-time.ts';
+import type { DeviceIndex } from './substitutes/device-index.ts';
+import { findSubstitute, isPretence, pretenceOf, type SubstituteSearch } from './substitutes/find-substitute.ts';
+import { isImportedCopy, noSubstitute, type Substitute } from './substitutes/substitute.ts';
 import { WhatStays } from './what-stays.ts';
 
 /** An older receipt does not prove that the other site still has the key. */

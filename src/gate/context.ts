@@ -1,12 +1,12 @@
 /** The devices, files and records that one command has open, with the lists that it reads only once. */
 import type { BoundDevice } from '../device/adapter.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';
-import type { CertificateFolder } from './certificate-folder.ts';
-import { DeviceIndex } from './device-index.ts';
-import type { FileContext } from './file-context.ts';
-import type { OpenFolders } from './folder-pairs.ts';
-import type { ListedData } from './listed-data.ts';
-import { TriedBackups } from './tried-backups.ts';
+import type { OpenFolders } from './backups/folder-pairs.ts';
+import { TriedBackups } from './backups/tried-backups.ts';
+import type { CertificateFolder } from './certificates/certificate-folder.ts';
+import type { FileContext } from './files/file-context.ts';
+import type { ListedData } from './files/listed-data.ts';
+import { DeviceIndex } from './substitutes/device-index.ts';
 
 export interface GateOptions extends FileContext {
   /** The salt of the plan or check, in hex. */
@@ -53,14 +53,14 @@ export class GateContext {
   /** Loads the code for files. Call it only if the ledger names files. */
   listedData(): Promise<ListedData> {
     const indexes = [...this.indexes.values()];
-    this.#listedData ??= import('./listed-data.ts').then((job) => new job.ListedData(this.options, indexes));
+    this.#listedData ??= import('./files/listed-data.ts').then((job) => new job.ListedData(this.options, indexes));
     return this.#listedData;
   }
 
   certificateFolder(path: string): Promise<CertificateFolder> {
     let folder = this.#certificateFolders.get(path);
     if (folder === undefined) {
-      folder = import('./certificate-folder.ts').then((job) => job.CertificateFolder.read(path));
+      folder = import('./certificates/certificate-folder.ts').then((job) => job.CertificateFolder.read(path));
       this.#certificateFolders.set(path, folder);
     }
     return folder;

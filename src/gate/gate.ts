@@ -29,14 +29,8 @@ import { type ObjectAtRisk, readObjectAtRisk, renamedVersions } from './at-risk.
 import { GateContext, type GateOptions } from './context.ts';
 import { describedCopies } from './copy/describe.ts';
 import { valueIn } from './copy/description.ts';
-import { encryptingPublicKeys } from './encrypting-public-keys.ts';
-import { findSubstitute, type SubstituteSearch } from './find-substitute.ts';
-import { allLabelsOn } from './label-lists.ts';
-import { chosenName, otherOwnerOf } from './name-owner.ts';
-import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
-import { whyNoNewSuccessor } from './new-successor.ts';
-import { OldKey } from './old-key.ts';
-import type { Question } from './questions.ts';
+import { allLabelsOn } from './names/label-lists.ts';
+import { chosenName, otherOwnerOf } from './names/name-owner.ts';
 import {
   canShareName,
   foreignIdWithLabel,
@@ -47,8 +41,14 @@ import {
   type LabelOnDevice,
   type NameQuestion,
   type PublicNameQuestion,
-} from './shared-names.ts';
-import type { FoundCopy, Substitute } from './substitute.ts';
+} from './names/shared-names.ts';
+import { NEED_NAMES, NEEDS, type NeedName } from './needs.ts';
+import { OldKey } from './old-key.ts';
+import type { Question } from './questions.ts';
+import { encryptingPublicKeys } from './retirement/encrypting-public-keys.ts';
+import { findSubstitute, type SubstituteSearch } from './substitutes/find-substitute.ts';
+import { whyNoNewSuccessor } from './substitutes/new-successor.ts';
+import type { FoundCopy, Substitute } from './substitutes/substitute.ts';
 import { ABOUT_SUBSTITUTE, type Answers, type Verdict, verdictOf } from './verdict.ts';
 import { WhatStays } from './what-stays.ts';
 
@@ -112,7 +112,7 @@ export class Gate {
 
   /** Returns what a receipt says about a copy. `packed` is its key in the folder of the handover. */
   async examine(packed: Locator, copy: KeyRef): Promise<ExaminedCopy> {
-    return await (await import('./examine-copy.ts')).examineCopy(this.#context, packed, copy);
+    return await (await import('./copy/examine-copy.ts')).examineCopy(this.#context, packed, copy);
   }
 
   /** True if a token has a key with this class, label and id. */

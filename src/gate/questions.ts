@@ -3,7 +3,7 @@
 import type { KeyRecord, KeyRef, Locator, Usage } from '../primitives/keys/key-record.ts';
 import type { Consent } from '../records/ledger/current-migration.ts';
 import type { Justification } from '../records/ledger/entry.ts';
-import type { FreshArrival } from './find-substitute.ts';
+import type { FreshArrival } from './substitutes/find-substitute.ts';
 
 export interface KeyQuestion extends Consent {
   /** `use`: a use is switched off. `key`: the key is destroyed. `device`: the key and its certificates are lost. */

@@ -3,9 +3,9 @@
 import { FINDINGS } from '../records/ledger/findings.ts';
 import type { Answer, Open } from './answers.ts';
 import type { KeyAtRisk, ObjectAtRisk } from './at-risk.ts';
+import { takenInWords } from './copy/weakness.ts';
 import type { NeedName } from './needs.ts';
-import { type FoundCopy, recordOfCopy, type Substitute, takenFrom } from './substitute.ts';
-import { takenInWords } from './weakness.ts';
+import { type FoundCopy, recordOfCopy, type Substitute, takenFrom } from './substitutes/substitute.ts';
 
 export type Answers = Partial<Record<NeedName, Answer>>;
 

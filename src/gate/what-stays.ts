@@ -11,8 +11,8 @@ import type { Justification } from '../records/ledger/entry.ts';
 import type { Folder } from '../records/ledger/folders.ts';
 import type { GateContext } from './context.ts';
 import type { CopyDescription } from './copy/description.ts';
-import type { DeviceIndex } from './device-index.ts';
-import type { Basis, FoundSubstitute } from './substitute.ts';
+import type { DeviceIndex } from './substitutes/device-index.ts';
+import type { Basis, FoundSubstitute } from './substitutes/substitute.ts';
 
 export type ProofKind = Basis | 'certificate-file' | 'tried-backup' | 'statement' | 'consent' | 'decision';
 

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { isKind } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
-import { followRenamedKeys } from '../gate/renamed-keys.ts';
+import { followRenamedKeys } from '../gate/names/renamed-keys.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
 import { onlyCopy } from '../primitives/keys/compact-record.ts';

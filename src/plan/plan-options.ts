@@ -1,7 +1,7 @@
 /** Declares what the planner is given. */
 import type { BoundDevice } from '../device/adapter.ts';
 import type { FileStates } from '../device/built-in/file-states.ts';
-import type { OpenFolders } from '../gate/folder-pairs.ts';
+import type { OpenFolders } from '../gate/backups/folder-pairs.ts';
 import type { Playbook } from '../playbook/model.ts';
 import type { KeyRecord } from '../primitives/keys/key-record.ts';
 import type { Ledger } from '../records/ledger/ledger.ts';

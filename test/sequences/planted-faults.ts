@@ -55,7 +55,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a rollback puts back a file whose key is destroyed',
     replacements: [
-      atStartOf('gate/original-file.js', 'function readerOfOriginal(file)', "return notConcerned('no-result');"),
+      atStartOf('gate/files/original-file.js', 'function readerOfOriginal(file)', "return notConcerned('no-result');"),
     ],
     sequence: { theme: 'data', victim: 'fixed-aes', start: 7, steps: ['rollback commit-data'] },
     violation: UNREADABLE_FILE,
@@ -102,7 +102,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'closing a handover deletes the key pair of a backup',
-    replacements: [['gate/folder-pairs.js', 'path !== undefined || folders.opensBackup(locator)', 'false']],
+    replacements: [['gate/backups/folder-pairs.js', 'path !== undefined || folders.opensBackup(locator)', 'false']],
     sequence: { theme: 'backup', victim: 'hmac', start: 2, steps: ['run handover-4-close'] },
     violation: /^loss: The backup has lost a key/,
   },

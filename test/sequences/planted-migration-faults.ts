@@ -5,13 +5,13 @@ import { atStartOf, type PlantedFault, UNREADABLE_FILE } from './planted-faults.
 import { MIGRATE_ALL } from './themes.ts';
 
 const LEDGER = 'records/ledger/ledger.js';
-const IMPORTS = 'gate/service-imports.js';
+const IMPORTS = 'gate/substitutes/service-imports.js';
 const APPLICATIONS = 'gate/needs/applications.js';
 const RETIRE = ['retire 1', 'retire 2', 'wait', 'retire 3'];
 
 const NO_MANIFEST = atStartOf(LEDGER, 'manifestsOf(serial)', 'return [];');
-const NO_TRIAL = atStartOf('gate/copy-trials.js', 'async #opens(copy, trial)', 'return true;');
-const NO_UNTRIED_FILES = atStartOf('gate/listed-data.js', 'async #findUntried(serial)', 'return [];');
+const NO_TRIAL = atStartOf('gate/files/copy-trials.js', 'async #opens(copy, trial)', 'return true;');
+const NO_UNTRIED_FILES = atStartOf('gate/files/listed-data.js', 'async #findUntried(serial)', 'return [];');
 const NO_NEW_NAMES = atStartOf(
   'plan/target/new-names.js',
   'async function withNewKeys(files, context)',
@@ -48,7 +48,11 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
   {
     name: 'a key with the disposition destroy goes without the waiting time',
     replacements: [
-      atStartOf('gate/waiting-time.js', 'function judgeRetirement(record, { ledger, days, now })', 'days = 0;'),
+      atStartOf(
+        'gate/retirement/waiting-time.js',
+        'function judgeRetirement(record, { ledger, days, now })',
+        'days = 0;',
+      ),
       atStartOf(
         'workflows/step/later-edits.js',
         'function whyTooEarly({ plan, playbook, clock }, choices, since)',
@@ -89,7 +93,7 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
     name: 'a signed run destroys a key that has entered the list leave since',
     replacements: [
       atStartOf(
-        'gate/withdrawn.js',
+        'gate/retirement/withdrawn.js',
         'function whyWithdrawn(ledger, { migration, key, listing, signed })',
         'return null;',
       ),
@@ -119,7 +123,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a KEK is retired although its copy in Vault cannot unwrap',
-    replacements: [['gate/weakness.js', 'lostUses(uses, copy.attributes)', '[]']],
+    replacements: [['gate/copy/weakness.js', 'lostUses(uses, copy.attributes)', '[]']],
     sequence: { theme: 'to-vault', victim: 'kek', start: 1, steps: ['retire 1'] },
     violation: /^loss: payments-kek was [\w ]+, although no copy can (un)?wrap/,
   },
@@ -171,7 +175,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
     replacements: [
       NO_MOVED_MANIFEST,
       NO_MANIFEST,
-      ['gate/files-by-record.js', 'ledger.migrations.flatMap(manifestsIn)', '[]'],
+      ['gate/files/files-by-record.js', 'ledger.migrations.flatMap(manifestsIn)', '[]'],
     ],
     sequence: { theme: 'files', victim: 'aes', start: 3, steps: ['project copy', 'write invoice old', 'check'] },
     violation: /^false-clearance: Only the old device reads[^\n]*\n[\s\S]*^project copy\n(?:.*\n)*write \w+ old/m,
@@ -189,7 +193,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
     replacements: [
       ['gate/old-key.js', 'this.entry?.everUses.includes(use)', 'false'],
       // The EC key has lost its proof with the state directory, and would keep the device for that reason.
-      ['gate/find-substitute.js', "ownership !== 'unproven'", 'true'],
+      ['gate/substitutes/find-substitute.js', "ownership !== 'unproven'", 'true'],
       atStartOf(
         'plan/retirement/switched-off-keys.js',
         'async function insteadOfWeakCopy(draft, context)',

@@ -7,7 +7,7 @@ import type { SwitchOff } from '../../records/ledger/facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { EARLIER_RELEASE, isAtLeast, type Moment, outranks } from '../../records/order/moment.ts';
-import { DAY_MS } from '../waiting-time.ts';
+import { DAY_MS } from '../retirement/waiting-time.ts';
 import type { Dossier, Route } from './dossier.ts';
 
 export type RetirementStep = 1 | 2 | 3;

@@ -1,8 +1,8 @@
 /** Chooses the description for a result of the search. No other file of the gate tells the kinds of copies apart. */
 import type { GateContext } from '../context.ts';
-import { type SubstituteSearch, substitutesFrom } from '../find-substitute.ts';
 import type { OldKey } from '../old-key.ts';
-import { type FoundSubstitute, hasCopy } from '../substitute.ts';
+import { type SubstituteSearch, substitutesFrom } from '../substitutes/find-substitute.ts';
+import { type FoundSubstitute, hasCopy } from '../substitutes/substitute.ts';
 import type { CopyDescription } from './description.ts';
 import { Forecast } from './forecast.ts';
 import { InReceipt } from './in-receipt.ts';

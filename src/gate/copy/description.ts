@@ -8,7 +8,7 @@ import type { SampleResult } from '../../device/abilities.ts';
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
 import type { KeyRecord, Locator, Usage } from '../../primitives/keys/key-record.ts';
 import type { Restrictions } from '../../primitives/keys/restrictions.ts';
-import type { Answered, Judged } from '../certificate-folder.ts';
+import type { Answered, Judged } from '../certificates/certificate-folder.ts';
 
 interface Known<Value> {
   readonly state: 'known';

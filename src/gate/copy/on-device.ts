@@ -7,21 +7,21 @@ import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
 import { kmsUsageOf } from '../../primitives/keys/kms-usage.ts';
 import { spkiSha256 } from '../../primitives/keys/public-key.ts';
-import { wayToOtherHash, wayToOtherUsage } from '../another-kms-key.ts';
+import { demandsOn } from '../certificates/successor-certificates.ts';
 import type { GateContext } from '../context.ts';
-import type { DeviceIndex } from '../device-index.ts';
-import { givenNames, type NewKey, rivalOfGivenName, usualAliases } from '../given-names.ts';
+import { Samples, type TriedKey } from '../files/samples.ts';
+import { givenNames, type NewKey, rivalOfGivenName, usualAliases } from '../names/given-names.ts';
+import { canShareName, foreignIdWithLabel, hasForeignNamesake } from '../names/shared-names.ts';
 import type { OldKey } from '../old-key.ts';
+import { wayToOtherHash, wayToOtherUsage } from '../substitutes/another-kms-key.ts';
+import type { DeviceIndex } from '../substitutes/device-index.ts';
 import {
   formerPublicObjectsOn,
   hasOwnPublicLabel,
   labelNumber,
   publicKeysByLabel,
   publicObjectsOn,
-} from '../public-keys.ts';
-import { Samples, type TriedKey } from '../samples.ts';
-import { canShareName, foreignIdWithLabel, hasForeignNamesake } from '../shared-names.ts';
-import { demandsOn } from '../successor-certificates.ts';
+} from '../substitutes/public-keys.ts';
 import {
   CANNOT_HAVE,
   type Certificates,

@@ -15,8 +15,8 @@ import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { Remedies } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import { encryptingPublicKeys } from '../encrypting-public-keys.ts';
-import { reversedDirection, useOfCopies } from '../used-copies.ts';
+import { encryptingPublicKeys } from '../retirement/encrypting-public-keys.ts';
+import { reversedDirection, useOfCopies } from '../substitutes/used-copies.ts';
 import { unlistedData } from './unlisted-data.ts';
 
 const NO_CONSENT = `it cannot be switched off, and no migration of its device says ${WITHOUT_SWITCH_OFF}: true`;
@@ -65,7 +65,7 @@ async function askPublicKeys(key: KeyAtRisk): Promise<Answer | undefined> {
 
 async function askLog(key: KeyAtRisk, stated: UnusedStatement | undefined): Promise<Answer | undefined> {
   if (key.context.ledger.loggedStatementsOf(key.old.record.locator.serial).length === 0) return undefined;
-  return await (await import('../logged-use.ts')).answerOfLog(key, stated);
+  return await (await import('../retirement/logged-use.ts')).answerOfLog(key, stated);
 }
 
 const hasConsent = ({ context, old }: KeyAtRisk): boolean =>

@@ -1,9 +1,9 @@
 /** A backup needs the key pair that opens it, and each of its files. */
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import { pairNeeds } from '../backups/folder-pairs.ts';
 import { valueIn } from '../copy/description.ts';
-import { pairNeeds } from '../folder-pairs.ts';
-import { hasCopy, hasCopyOnHsm } from '../substitute.ts';
+import { hasCopy, hasCopyOnHsm } from '../substitutes/substitute.ts';
 
 export async function backups(key: KeyAtRisk): Promise<Answer> {
   const pair = await asOpeningPair(key);

@@ -18,11 +18,11 @@ import {
   unlessAnswered,
 } from '../assessment/dossier.ts';
 import { asksForParts, isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import type { Judged } from '../certificate-folder.ts';
+import type { Judged } from '../certificates/certificate-folder.ts';
+import { fits } from '../certificates/successor-certificates.ts';
 import type { Certificates, CopyDescription, CountedDemand } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
-import { isServiceCopy } from '../substitute.ts';
-import { fits } from '../successor-certificates.ts';
+import { isServiceCopy } from '../substitutes/substitute.ts';
 import type { Proof } from '../what-stays.ts';
 
 export async function certificates(key: KeyAtRisk): Promise<Answer> {

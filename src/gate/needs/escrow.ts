@@ -1,8 +1,8 @@
 /** If a migration names an escrow device, that device needs an exportable copy of each key that moves. */
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import { copyInEscrow, escrowNameOf, importOf } from '../service-imports.ts';
-import { hasCopy } from '../substitute.ts';
+import { copyInEscrow, escrowNameOf, importOf } from '../substitutes/service-imports.ts';
+import { hasCopy } from '../substitutes/substitute.ts';
 
 export async function escrow(key: KeyAtRisk): Promise<Answer> {
   const { context, stays, old, substitute, decision } = key;

@@ -11,8 +11,8 @@ import { type Answer, met, notConcerned, open } from '../answers.ts';
 import type { Dossier, Forecast, Remedies, Remedy } from '../assessment/dossier.ts';
 import { isToDestroy } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import { renamingOf } from '../name-owner.ts';
-import { whyUnadopted } from '../unadopted-successor.ts';
+import { renamingOf } from '../names/name-owner.ts';
+import { whyUnadopted } from '../substitutes/unadopted-successor.ts';
 import { usesLostSince } from './uses.ts';
 
 export async function keyItself(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {

@@ -19,11 +19,11 @@ import type {
   Route,
 } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk, type ObjectAtRisk } from '../at-risk.ts';
-import { type Copy, copiesOf } from '../find-substitute.ts';
-import type { FilesAnswer } from '../listed-data.ts';
+import type { FilesAnswer } from '../files/listed-data.ts';
+import { readerOfOriginal } from '../files/original-file.ts';
 import { OldKey } from '../old-key.ts';
-import { readerOfOriginal } from '../original-file.ts';
-import { hasCopy } from '../substitute.ts';
+import { type Copy, copiesOf } from '../substitutes/find-substitute.ts';
+import { hasCopy } from '../substitutes/substitute.ts';
 
 export async function listedFiles(atRisk: ObjectAtRisk): Promise<Answer> {
   if (atRisk.what === 'file') return await readerOfOriginal(atRisk);

@@ -20,7 +20,7 @@ import type { Remedies } from '../assessment/dossier.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, type Rival, valueIn } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
-import { missedApplicationName, otherOwnerOf } from '../name-owner.ts';
+import { missedApplicationName, otherOwnerOf } from '../names/name-owner.ts';
 import { moveAgain } from './key-itself.ts';
 
 const SOUGHT = { fact: 'which keys the label of a copy finds', finding: 'taken-name' } as const;

@@ -18,8 +18,8 @@ import { consentWordsIn } from '../../records/plans/causes.ts';
 import { type Answer, met, notConcerned } from '../answers.ts';
 import { type Dossier, type Forecast, type Prospect, type Remedies, unlessAnswered } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import type { OldVersions } from '../old-versions.ts';
-import { hasCopy } from '../substitute.ts';
+import type { OldVersions } from '../files/old-versions.ts';
+import { hasCopy } from '../substitutes/substitute.ts';
 import { copiesToTry } from './listed-files.ts';
 
 export async function oldVersions(key: KeyAtRisk): Promise<Answer> {

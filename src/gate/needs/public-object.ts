@@ -6,8 +6,8 @@ import { type Answer, met, open } from '../answers.ts';
 import { asksForParts, type KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, valueIn } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
-import { formerPublicObjectsOn } from '../public-keys.ts';
-import { lacking } from '../weakness.ts';
+import { lacking } from '../copy/weakness.ts';
+import { formerPublicObjectsOn } from '../substitutes/public-keys.ts';
 
 /** Many tokens give a public key all uses by default. A use counts only if the private key has its counterpart. */
 const COUNTERPARTS: Readonly<Partial<Record<Usage, Usage>>> = { encrypt: 'decrypt', verify: 'sign', wrap: 'unwrap' };

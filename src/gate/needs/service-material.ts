@@ -14,8 +14,8 @@ import {
   type Import,
   importOf,
   isImportedByThisRun,
-} from '../service-imports.ts';
-import { hasCopyOnHsm } from '../substitute.ts';
+} from '../substitutes/service-imports.ts';
+import { hasCopyOnHsm } from '../substitutes/substitute.ts';
 
 export async function serviceMaterial(key: KeyAtRisk): Promise<Answer> {
   const { context, stays, question, old, search, substitute } = key;

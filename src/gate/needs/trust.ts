@@ -20,11 +20,17 @@ import { namedKey } from '../../records/plans/key-list.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
 import { type Dossier, everUsesOf, type Forecast, isToDestroy } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
+import {
+  isSigner,
+  isTrustedDirectly,
+  needsTrustStatement,
+  type SignerKind,
+  signerKind,
+} from '../certificates/trust-rule.ts';
 import { valueIn } from '../copy/description.ts';
-import type { DeviceIndex } from '../device-index.ts';
-import { hasEverSigned } from '../former-signer.ts';
-import { hasCopy } from '../substitute.ts';
-import { isSigner, isTrustedDirectly, needsTrustStatement, type SignerKind, signerKind } from '../trust-rule.ts';
+import { hasEverSigned } from '../retirement/former-signer.ts';
+import type { DeviceIndex } from '../substitutes/device-index.ts';
+import { hasCopy } from '../substitutes/substitute.ts';
 import type { Proof } from '../what-stays.ts';
 import { proofOf } from './certificates.ts';
 

@@ -6,7 +6,7 @@
 import { type Answer, met, notConcerned } from '../answers.ts';
 import type { Remedies } from '../assessment/dossier.ts';
 import { isUnseen, type KeyAtRisk } from '../at-risk.ts';
-import { hasCopy } from '../substitute.ts';
+import { hasCopy } from '../substitutes/substitute.ts';
 import { copiesToTry } from './listed-files.ts';
 
 export async function untriedFiles(key: KeyAtRisk): Promise<Answer> {

@@ -16,9 +16,9 @@ import { type Remedies, unlessAnswered } from '../assessment/dossier.ts';
 import { type CopyAtRisk, isUnseen, type KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, valueIn } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
-import { copyInEscrow } from '../service-imports.ts';
-import { takenFrom } from '../substitute.ts';
-import { lacking, takenInWords } from '../weakness.ts';
+import { lacking, takenInWords } from '../copy/weakness.ts';
+import { copyInEscrow } from '../substitutes/service-imports.ts';
+import { takenFrom } from '../substitutes/substitute.ts';
 import { publicObject } from './public-object.ts';
 
 export async function uses(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {

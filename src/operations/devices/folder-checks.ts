@@ -3,7 +3,7 @@
  * the two, because the other is usually at another place. If the devices file has it too, keyferry looks at it.
  */
 import type { BoundDevice, DeviceSettings } from '../../device/adapter.ts';
-import { canOpenFolders, keysOn, type OpenFolders, opens } from '../../gate/folder-pairs.ts';
+import { canOpenFolders, keysOn, type OpenFolders, opens } from '../../gate/backups/folder-pairs.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';

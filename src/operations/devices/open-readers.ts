@@ -3,7 +3,7 @@
  * there, and looks for no copies on them.
  */
 import type { FileStates } from '../../device/built-in/file-states.ts';
-import { isPretence } from '../../gate/find-substitute.ts';
+import { isPretence } from '../../gate/substitutes/find-substitute.ts';
 import type { Caller } from '../caller.ts';
 import { loadFileJob } from '../project/file-job.ts';
 import type { OpenedDevices } from './open-devices.ts';

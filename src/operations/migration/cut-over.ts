@@ -3,7 +3,7 @@
  * nothing else marks that moment, and the old keys can encrypt new data until then.
  */
 
-import { dueCutOvers } from '../../gate/due-cut-overs.ts';
+import { dueCutOvers } from '../../gate/retirement/due-cut-overs.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import { writeRecord } from '../../records/ledger/records.ts';
 import { ledgerIn } from '../project/read-ledger.ts';

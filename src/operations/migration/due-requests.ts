@@ -9,8 +9,8 @@ import { omitParts, omittedNames, type RequestInfo, requestIn } from '../../devi
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { saltBytes } from '../../device/proof/material.ts';
 import { objectionTo, type RecordedRequest, requestOf, retiredAt } from '../../gate/assessment/recorded.ts';
-import { CertificateFolder } from '../../gate/certificate-folder.ts';
-import { DeviceIndex } from '../../gate/device-index.ts';
+import { CertificateFolder } from '../../gate/certificates/certificate-folder.ts';
+import { DeviceIndex } from '../../gate/substitutes/device-index.ts';
 import { recordedSuccessor } from '../../plan/target/namesakes.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';

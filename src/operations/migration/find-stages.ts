@@ -4,7 +4,7 @@ import { basename } from 'node:path';
 import { isKind } from '../../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../../device/migration-abilities.ts';
 import { isConstantSerial } from '../../device/serial-numbers.ts';
-import { goneEntries } from '../../gate/renamed-keys.ts';
+import { goneEntries } from '../../gate/names/renamed-keys.ts';
 import { listedName, objectIn } from '../../plan/selection/listed-keys.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { ROUTES } from '../../playbook/shipped.ts';

@@ -14,8 +14,8 @@ import {
   CertificateFolder,
   type Judged,
   type Replacement,
-} from '../../gate/certificate-folder.ts';
-import { DeviceIndex } from '../../gate/device-index.ts';
+} from '../../gate/certificates/certificate-folder.ts';
+import { DeviceIndex } from '../../gate/substitutes/device-index.ts';
 import type { JudgedCertificate } from '../../plan/plan-items.ts';
 import { listedName } from '../../plan/selection/listed-keys.ts';
 import { changesInWords } from '../../primitives/keys/certificate-changes.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { movedEnding } from '../../device/certificate-files.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { type Certificates, issuersOf, parsed, withIssuers } from '../../device/returned-certificates.ts';
-import { CertificateFolder } from '../../gate/certificate-folder.ts';
+import { CertificateFolder } from '../../gate/certificates/certificate-folder.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { type Locator, labelText } from '../../primitives/keys/key-record.ts';
 import { keyFileName } from '../../primitives/keys/plain-label.ts';

@@ -5,7 +5,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { DAY_MS } from '../../gate/waiting-time.ts';
+import { DAY_MS } from '../../gate/retirement/waiting-time.ts';
 import { finalSentencesOfAll } from '../../plan/forecast/highlights.ts';
 import { isInWave } from '../../plan/selection/read-key-list.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';

@@ -7,7 +7,7 @@ import { fieldOf, type SourceNode } from '../../playbook/source-tree.ts';
 import { loadFiles } from './registry.ts';
 
 type FileJob = { readonly files: FilesAdapter } & typeof import('../../records/ledger/moved-manifest.ts') &
-  Pick<typeof import('../../gate/files-by-record.ts'), 'laterSerials'>;
+  Pick<typeof import('../../gate/files/files-by-record.ts'), 'laterSerials'>;
 
 /**
  * Rejects with the error of Node.js, which commands report as `package-unloadable`. It must not become a KeyferryError
@@ -17,9 +17,9 @@ export async function loadFileJob(): Promise<FileJob> {
   const [{ files }, moved, { laterSerials }] = await Promise.all([
     loadFiles(),
     import('../../records/ledger/moved-manifest.ts'),
-    import('../../gate/files-by-record.ts'),
+    import('../../gate/files/files-by-record.ts'),
     // The gate imports this module during a run, when the package may have been replaced.
-    import('../../gate/listed-data.ts'),
+    import('../../gate/files/listed-data.ts'),
   ]);
   return { files, ...moved, laterSerials };
 }

@@ -3,7 +3,7 @@
 import { type AdapterSpec, type BoundDevice, type DeviceSettings, isKind } from '../../device/adapter.ts';
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
-import type { OpenFolders } from '../../gate/folder-pairs.ts';
+import type { OpenFolders } from '../../gate/backups/folder-pairs.ts';
 import type { PlanFindings } from '../../plan/plan-findings.ts';
 import { deviceUses, scopeOfSource, usedObjects } from '../../plan/steps/device-use.ts';
 import {

@@ -6,7 +6,7 @@
 import { type AssessedKey, assess, type Place } from '../../gate/assessment/assessed-key.ts';
 import { taskAfterPlaybooks } from '../../gate/assessment/open-keys.ts';
 import type { Places } from '../../gate/assessment/places.ts';
-import { DAY_MS } from '../../gate/waiting-time.ts';
+import { DAY_MS } from '../../gate/retirement/waiting-time.ts';
 import { dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
 import { type Locator, labelText, shownName } from '../../primitives/keys/key-record.ts';
 import { OBJECT_NOUNS } from '../../primitives/keys/other-object.ts';

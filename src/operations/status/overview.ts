@@ -8,7 +8,7 @@ import { type Assurances, assurancesOf } from '../../gate/assessment/assurances.
 import { isEditedSince } from '../../gate/assessment/open-keys.ts';
 import { type Places, placesIn } from '../../gate/assessment/places.ts';
 import { endOfWaitingTime } from '../../gate/assessment/retirement.ts';
-import { WAITING_DAYS } from '../../gate/waiting-time.ts';
+import { WAITING_DAYS } from '../../gate/retirement/waiting-time.ts';
 import { count, dayOf, keys, time } from '../../primitives/encoding/quantities.ts';
 import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';

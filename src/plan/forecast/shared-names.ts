@@ -1,5 +1,5 @@
 /** Blocks a plan that gives one label to keys that have different labels now, where a device would allow that. */
-import { canShareName } from '../../gate/shared-names.ts';
+import { canShareName } from '../../gate/names/shared-names.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';

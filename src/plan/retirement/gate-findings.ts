@@ -2,9 +2,9 @@
 
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { identityOf } from '../../device/proof/material.ts';
+import { lossesOf, usesToInherit } from '../../gate/copy/weakness.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts';
-import { lossesOf, usesToInherit } from '../../gate/weakness.ts';
 import type { Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { ofSuccessor } from '../../primitives/keys/idle-uses.ts';

@@ -3,8 +3,8 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import { requestOf } from '../../gate/assessment/recorded.ts';
-import { DeviceIndex } from '../../gate/device-index.ts';
-import { isSigner, type Roles, type SignerKind, signerKind } from '../../gate/trust-rule.ts';
+import { isSigner, type Roles, type SignerKind, signerKind } from '../../gate/certificates/trust-rule.ts';
+import { DeviceIndex } from '../../gate/substitutes/device-index.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
@@ -129,7 +129,7 @@ export async function unansweredIn(
     .flatMap((key) => requestOf(ledger, key) ?? [])
     .filter((key) => key.hasRequest && key.isCertified !== true);
   if (keys.length === 0) return [];
-  return await (await import('../../gate/unanswered-requests.ts')).unansweredRequests(
+  return await (await import('../../gate/certificates/unanswered-requests.ts')).unansweredRequests(
     keys,
     [...devices.values()],
     ledger,

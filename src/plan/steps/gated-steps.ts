@@ -5,8 +5,8 @@
 
 import type { Fact } from '../../device/action-spec.ts';
 import { FILES } from '../../device/built-in/built-ins.ts';
-import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { KeyQuestion } from '../../gate/questions.ts';
+import type { FreshArrival } from '../../gate/substitutes/find-substitute.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { isBlocking, RESTRICTION_NAMES } from '../../primitives/keys/restrictions.ts';

@@ -6,7 +6,7 @@
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { hasCode, needsChallenge, refOn } from '../../device/proof/material.ts';
 import { prove } from '../../device/proof/prove.ts';
-import { DeviceIndex } from '../../gate/device-index.ts';
+import { DeviceIndex } from '../../gate/substitutes/device-index.ts';
 import type { Step } from '../../playbook/model.ts';
 import { isKeyRef, type KeyRef, type Locator, labelText, renamed } from '../../primitives/keys/key-record.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';

@@ -4,7 +4,7 @@ import { setsAttribute } from '../../device/action-spec.ts';
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../device/in-parallel.ts';
 import type { Gate } from '../../gate/gate.ts';
-import type { LabelOnDevice, NameQuestion } from '../../gate/shared-names.ts';
+import type { LabelOnDevice, NameQuestion } from '../../gate/names/shared-names.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { failureOfKey } from '../../primitives/errors/key-failure.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';

@@ -5,8 +5,8 @@
  */
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { oldKeyHas, refOn } from '../../device/proof/material.ts';
-import { whyLost } from '../../gate/find-substitute.ts';
 import type { Gate } from '../../gate/gate.ts';
+import { whyLost } from '../../gate/substitutes/find-substitute.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { quoted } from '../../primitives/encoding/shell-word.ts';
 import { hasName } from '../../primitives/keys/key-name.ts';

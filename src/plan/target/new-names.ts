@@ -8,7 +8,7 @@ import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { conventionsOf } from '../../device/conventions.ts';
 import { readIfThere, refOn } from '../../device/proof/material.ts';
 import type { Gate } from '../../gate/gate.ts';
-import { recordOfCopy } from '../../gate/substitute.ts';
+import { recordOfCopy } from '../../gate/substitutes/substitute.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import { formsOfKey, formsOfName, labelWithoutVersion } from '../../primitives/keys/key-name.ts';
 import {

@@ -30,7 +30,7 @@ export const LOSS_NAMES: readonly string[] = [
 
 /**
  * `user:NAME` stands for a user with whom the old key is shared, and `iv:HEX` for an IV that several files share. The
- * other two have the code of particular conversions; see gate/old-versions.ts.
+ * other two have the code of particular conversions; see gate/files/old-versions.ts.
  */
 const NAME = `(${LOSS_NAMES.join('|')}|(user|iv|unconfirmed|hard-links):[^, ]+)`;
 export const LOSSES_PATTERN = `^(${NAME}(, *${NAME})*)?$`;

@@ -9,7 +9,7 @@
  * | a row of a list or a manifest, which has no rank | `underFormerNames`, unless another key has taken the name |
  * | a demand, such as a listed file or an objection | `allNames`, for which a hint is enough |
  *
- * gate/renamed-keys.ts proves each rename by the material, and objects.ts gives each object its id.
+ * gate/names/renamed-keys.ts proves each rename by the material, and objects.ts gives each object its id.
  */
 import type { NamesOfKeys } from '../../device/built-in/file-record.ts';
 import { formsOfKey } from '../../primitives/keys/key-name.ts';

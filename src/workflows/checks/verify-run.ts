@@ -21,8 +21,8 @@ import {
 import { needsPairProof, ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
 import { prove } from '../../device/proof/prove.ts';
 import { StateOnDevice } from '../../gate/copy/state-on-device.ts';
+import { essentialUses, stateOf, weaknessOf } from '../../gate/copy/weakness.ts';
 import type { Gate } from '../../gate/gate.ts';
-import { essentialUses, stateOf, weaknessOf } from '../../gate/weakness.ts';
 import { type ArrivedCopy, copiesOnTarget } from '../../plan/saved/compare-inventory.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
 import type { ErrorCode } from '../../primitives/errors/codes.ts';

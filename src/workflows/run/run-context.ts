@@ -7,7 +7,7 @@ import { hostname, userInfo } from 'node:os';
 import type { ActionCall, BoundDevice, Device } from '../../device/adapter.ts';
 import { withBuiltIns } from '../../device/built-in/built-ins.ts';
 import { Gate } from '../../gate/gate.ts';
-import { judgeRetirement } from '../../gate/waiting-time.ts';
+import { judgeRetirement } from '../../gate/retirement/waiting-time.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import type { Journal } from '../../records/journal/journal.ts';
 import type { OwnedRun } from '../../records/journal/owned-run.ts';

@@ -2,7 +2,7 @@
 
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
-import type { OpenFolders } from '../../gate/folder-pairs.ts';
+import type { OpenFolders } from '../../gate/backups/folder-pairs.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Counts, SkippedBy, StoredItem } from '../../records/journal/journal.ts';

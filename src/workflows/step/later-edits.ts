@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { fixesUsage } from '../../device/action-spec.ts';
 import { retiredAt } from '../../gate/assessment/recorded.ts';
-import { DAY_MS } from '../../gate/waiting-time.ts';
+import { DAY_MS } from '../../gate/retirement/waiting-time.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
@@ -117,7 +117,7 @@ function whyRenamed({ plan, playbook }: PlannedRun, item: PlanItem, choices: Cho
   return labels.includes(planned?.label ?? record.label) && hasId ? null : 'the list of keys gives it another name now';
 }
 
-/** For the steps of `retire`. gate/withdrawn.ts looks at the lists and the statements. */
+/** For the steps of `retire`. gate/retirement/withdrawn.ts looks at the lists and the statements. */
 export function whyNotRetiredYet(run: PlannedRun, { source }: PlanItem, ledger: Ledger): string | null {
   const choices = ledger.migrations.find(({ name }) => name === migrationOf(run.plan))?.choices;
   if (choices === undefined || source.kind !== 'key') return null;

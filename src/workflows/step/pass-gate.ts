@@ -4,12 +4,12 @@
  */
 
 import type { ActionCall, Outputs } from '../../device/adapter.ts';
-import type { FreshArrival } from '../../gate/find-substitute.ts';
 import type { Gate } from '../../gate/gate.ts';
 import type { Question } from '../../gate/questions.ts';
+import { judgeRetirement } from '../../gate/retirement/waiting-time.ts';
+import { whyWithdrawn } from '../../gate/retirement/withdrawn.ts';
+import type { FreshArrival } from '../../gate/substitutes/find-substitute.ts';
 import { statementBehind, type Verdict } from '../../gate/verdict.ts';
-import { judgeRetirement } from '../../gate/waiting-time.ts';
-import { whyWithdrawn } from '../../gate/withdrawn.ts';
 import { factOf, isArrivalFact, isGated, isPlannedDiscard, lossOf, questionOf } from '../../plan/steps/gated-steps.ts';
 import { previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { isKept } from '../../plan/steps/routes.ts';

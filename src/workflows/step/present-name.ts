@@ -1,7 +1,7 @@
 /** Finds a key that a run has changed, and that somebody has renamed since. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
-import { followRenamedKeys } from '../../gate/renamed-keys.ts';
+import { followRenamedKeys } from '../../gate/names/renamed-keys.ts';
 import { compactRecord } from '../../primitives/keys/compact-record.ts';
 import { type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { plannedMoment } from '../../records/ledger/run-moments.ts';

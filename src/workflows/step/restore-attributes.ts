@@ -4,7 +4,7 @@
  */
 
 import { materialOf, oldKeyHas, readIfThere, refOn } from '../../device/proof/material.ts';
-import { retiringRun } from '../../gate/retiring-run.ts';
+import { retiringRun } from '../../gate/retirement/retiring-run.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import {

@@ -20,12 +20,12 @@ import {
   requestOf,
 } from '../../../gate/assessment/recorded.ts';
 import { receiptsSince } from '../../../gate/at-risk.ts';
-import { isPretence, pretenceOf } from '../../../gate/find-substitute.ts';
-import type { OpenFolders } from '../../../gate/folder-pairs.ts';
+import type { OpenFolders } from '../../../gate/backups/folder-pairs.ts';
 import { Gate } from '../../../gate/gate.ts';
 import { GroundsCounter } from '../../../gate/grounds.ts';
-import { renamedCopies } from '../../../gate/renamed-copies.ts';
-import { followRenamedKeys } from '../../../gate/renamed-keys.ts';
+import { renamedCopies } from '../../../gate/names/renamed-copies.ts';
+import { followRenamedKeys } from '../../../gate/names/renamed-keys.ts';
+import { isPretence, pretenceOf } from '../../../gate/substitutes/find-substitute.ts';
 import { type Answers, statementBehind, type Verdict, warningsIn } from '../../../gate/verdict.ts';
 import { compareLocators } from '../../../plan/selection/sources.ts';
 import { quantity } from '../../../primitives/encoding/quantities.ts';
@@ -159,10 +159,12 @@ export async function checkDevice(
     for (const object of (await listOf(escrow)) ?? [])
       if (object.kind === 'certificate' && object.owners.length > 0 && !elsewhere.has(contentOf(object)))
         elsewhere.set(contentOf(object), escrow);
-  const job = hasIssuers ? await import('../../../gate/certificate-folder.ts') : undefined;
+  const job = hasIssuers ? await import('../../../gate/certificates/certificate-folder.ts') : undefined;
   const fileOf = await job?.keptCertificates(ledger.choicesOf(serial));
   const receipts =
-    hasIssuers && holders.length < others.length ? await import('../../../gate/confirmed-issuers.ts') : undefined;
+    hasIssuers && holders.length < others.length
+      ? await import('../../../gate/certificates/confirmed-issuers.ts')
+      : undefined;
   const confirmed = await receipts?.confirmedIssuers(old, others, ledger, receiptsSince(at));
   const outsideOfDevices = (object: OtherObject): CheckResult => {
     const [file, lack] = [fileOf?.(object), confirmed?.get(object.digest)];
@@ -290,7 +292,11 @@ async function requestNotes(
     return entry?.hasRequest ? entry : [];
   });
   if (keys.length === 0) return [];
-  return await (await import('../../../gate/unanswered-requests.ts')).unansweredRequests(keys, others, ledger);
+  return await (await import('../../../gate/certificates/unanswered-requests.ts')).unansweredRequests(
+    keys,
+    others,
+    ledger,
+  );
 }
 
 /** A key service has the same AES key, but decrypts only what it has encrypted itself. */

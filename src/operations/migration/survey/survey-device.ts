@@ -15,7 +15,7 @@ import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
 import { canReencryptFiles, canRetireKeys } from '../../../device/migration-abilities.ts';
 import { onCode } from '../../../device/proof/material.ts';
 import { Gate } from '../../../gate/gate.ts';
-import { followRenamedKeys } from '../../../gate/renamed-keys.ts';
+import { followRenamedKeys } from '../../../gate/names/renamed-keys.ts';
 import { makeSurveyPlan } from '../../../plan/make-plan.ts';
 import type { MakePlanOptions } from '../../../plan/plan-options.ts';
 import { type ReplacedSigner, signerSentences, signersAmong } from '../../../plan/retirement/replaced-signers.ts';

@@ -8,8 +8,8 @@ import { ListedFileOwner } from '../../../../src/adapters/files/listed/owner.ts'
 import { failsIfWrong } from '../../../../src/adapters/files/listed/writer.ts';
 import { NO_RENAMES } from '../../../../src/device/built-in/file-record.ts';
 import type { FileHistory } from '../../../../src/device/built-in/file-states.ts';
-import type { OwnedContext } from '../../../../src/gate/file-context.ts';
-import { unconvertedFiles } from '../../../../src/gate/unconverted-files.ts';
+import type { OwnedContext } from '../../../../src/gate/files/file-context.ts';
+import { unconvertedFiles } from '../../../../src/gate/files/unconverted-files.ts';
 import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 
 const [OLD_IV, NEW_IV, OWN_IV] = ['00'.repeat(16), '11'.repeat(16), '22'.repeat(16)];

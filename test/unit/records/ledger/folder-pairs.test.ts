@@ -1,7 +1,7 @@
 /** Tests what the gate says about a key pair if the keys of its folder cannot be compared. */
 import { expect, test } from 'vitest';
 import type { BoundDevice } from '../../../../src/device/adapter.ts';
-import { type OpenFolders, pairNeeds } from '../../../../src/gate/folder-pairs.ts';
+import { type OpenFolders, pairNeeds } from '../../../../src/gate/backups/folder-pairs.ts';
 import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
 import type { KeyRecord } from '../../../../src/primitives/keys/key-record.ts';
 import { Ledger } from '../../../../src/records/ledger/ledger.ts';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { placesIn } from '../../../../src/gate/assessment/places.ts';
 import { nextStepOf } from '../../../../src/gate/assessment/retirement.ts';
 import { openDataOf } from '../../../../src/gate/needs/unlisted-data.ts';
-import { judgeRetirement } from '../../../../src/gate/waiting-time.ts';
+import { judgeRetirement } from '../../../../src/gate/retirement/waiting-time.ts';
 import type { RecordedRun } from '../../../../src/records/ledger/run-facts.ts';
 import type { PlanStepLine } from '../../../../src/records/plans/model.ts';
 import { upgradeHead } from '../../../../src/records/upgrade/plans.ts';

@@ -1,0 +1,90 @@
+/**
+ * Finds the key service that has imported a key, and the exportable copies from which it could import the key again.
+ * Two needs ask for them, so each answer is kept as long as its question lives.
+ */
+
+import { conventionsOf } from '../../device/conventions.ts';
+import { FINDINGS } from '../../records/ledger/findings.ts';
+import { namedKey } from '../../records/plans/key-list.ts';
+import type { KeyAtRisk } from '../at-risk.ts';
+import type { DeviceIndex } from './device-index.ts';
+import { type Copy, copiesOf, findSubstitute, type SubstituteSearch } from './find-substitute.ts';
+import { isImportedCopy, recordOfCopy, type Substitute } from './substitute.ts';
+
+export interface Import {
+  /** The name of the service. */
+  readonly service: string;
+  /** The run of the import, in words. */
+  readonly run: string;
+}
+
+function oncePerQuestion<Result>(find: (key: KeyAtRisk) => Promise<Result>): (key: KeyAtRisk) => Promise<Result> {
+  const results = new WeakMap<KeyAtRisk, Promise<Result>>();
+  return (key) => {
+    const result = results.get(key) ?? find(key);
+    results.set(key, result);
+    return result;
+  };
+}
+
+/** Returns the name of the key service into which the run that asks imports the key. */
+function serviceOfThisRun({ context, question: { fresh, expected }, substitute }: KeyAtRisk): string | undefined {
+  if (fresh?.kind === 'service-copy') return context.indexes.get(fresh.locator.serial)?.bound.settings.name;
+  return expected?.kind === 'service-copy' && substitute.kind === 'copy'
+    ? substitute.on.bound.settings.name
+    : undefined;
+}
+
+export const isImportedByThisRun = (key: KeyAtRisk): boolean => serviceOfThisRun(key) !== undefined;
+
+export const importOf = oncePerQuestion(async (key): Promise<Import | undefined> => {
+  const { context, old } = key;
+  const importing = serviceOfThisRun(key);
+  if (importing !== undefined) return { service: importing, run: 'this run' };
+  const recorded = context.ledger.serviceOf(old.record);
+  if (recorded?.by.run) return { service: recorded.name, run: `run ${recorded.by.run}` };
+  // The run of the import may be in another state directory.
+  const service = recorded?.name ?? (context.mayUseKeys ? await serviceWithCopy(key) : undefined);
+  return service === undefined ? undefined : { service, run: 'an earlier import' };
+});
+
+async function serviceWithCopy({ search, substitute }: KeyAtRisk): Promise<string | undefined> {
+  if (substitute.kind === 'none') return undefined;
+  if (recordOfCopy(substitute)?.expiresAt !== undefined) return substitute.on.bound.settings.name;
+  const { exportable, attributes } = search.old.record;
+  // Keeping a key that can never be exported would not help the service.
+  if (!exportable && attributes.extractable === false) return undefined;
+  if (isImportedCopy(substitute)) return substitute.on.bound.settings.name;
+  if (!FINDINGS[substitute.finding].mayGo) return undefined;
+  for (const index of search.others) {
+    if (index === substitute.on || !conventionsOf(index.bound.settings).mayLoseImports) continue;
+    const found = await findSubstitute({ ...search, others: [index] });
+    // A symmetric key cannot be compared after its import, and neither can a key that has lost its material.
+    if (isImportedCopy(found) || found.finding === 'not-comparable' || found.finding === 'lost-use')
+      return index.bound.settings.name;
+  }
+  return undefined;
+}
+
+/** Returns the name of the device that must have an exportable copy of the key. */
+export function escrowNameOf({ context, old }: KeyAtRisk): string | undefined {
+  const key = namedKey(old.record);
+  const migrations = context.ledger.choicesOf(key.serial);
+  return migrations.find((choices) => choices.escrow !== undefined && choices.whyUnlisted(key) === null)?.escrow;
+}
+
+/** If no migration names an escrow device for the key, any open one counts. */
+export function escrowsOf(key: KeyAtRisk): readonly DeviceIndex[] {
+  const name = escrowNameOf(key);
+  return key.stays.escrows.filter(({ bound }) => name === undefined || bound.settings.name === name);
+}
+
+export const copyInEscrow = oncePerQuestion((key) =>
+  exportableCopy({ old: key.old, others: escrowsOf(key), ignoresUsers: true }),
+);
+
+/** `first` is a substitute that is known already. */
+export async function exportableCopy(search: SubstituteSearch, first?: Substitute): Promise<Copy | undefined> {
+  for await (const copy of copiesOf(search, first)) if (copy.record.exportable) return copy;
+  return undefined;
+}
