@@ -2,7 +2,11 @@
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import { resolve } from 'node:path';
 import type { Caller, SessionOptions } from '../operations/caller.ts';
-import { type RequestOptions, requestSignatures, signPlan } from '../operations/migration/plan-signatures.ts';
+import {
+  type RequestOptions,
+  requestSignatures,
+  signPlan,
+} from '../operations/migration/signatures/plan-signatures.ts';
 import { findRun, runsIn } from '../operations/project/find-run.ts';
 import { recordOf } from '../operations/project/read-run.ts';
 import { mayStillSign } from '../operations/report/approval-json.ts';

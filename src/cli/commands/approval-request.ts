@@ -1,6 +1,6 @@
 /** The command `approval-request`: writes the files that approvers sign, for a run or for the plan of a migration. */
 import { join, resolve } from 'node:path';
-import { requestSignatures } from '../../operations/migration/plan-signatures.ts';
+import { requestSignatures } from '../../operations/migration/signatures/plan-signatures.ts';
 import { findRun } from '../../operations/project/find-run.ts';
 import { planToSign } from '../../operations/project/plan-to-sign.ts';
 import { requestApprovals } from '../../operations/runs/request-approvals.ts';

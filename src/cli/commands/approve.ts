@@ -4,7 +4,7 @@
  */
 
 import { statSync } from 'node:fs';
-import { approvalOf, signPlan } from '../../operations/migration/plan-signatures.ts';
+import { approvalOf, signPlan } from '../../operations/migration/signatures/plan-signatures.ts';
 import {
   roundOf,
   type Subject,
@@ -12,7 +12,7 @@ import {
   takeSignatures,
   textFile,
   writeTexts,
-} from '../../operations/migration/signing-round.ts';
+} from '../../operations/migration/signatures/signing-round.ts';
 import { findRun } from '../../operations/project/find-run.ts';
 import { planToSign } from '../../operations/project/plan-to-sign.ts';
 import { recordOf } from '../../operations/project/read-run.ts';

@@ -1,7 +1,7 @@
 /** Makes or shows the plan of a whole migration, for `migrate --out`, `plan` and `plan show`. It changes no device. */
 
 import { type MigrateOptions, migrate } from '../../operations/migration/migrate.ts';
-import { planDocument } from '../../operations/migration/plan-draft.ts';
+import { planDocument } from '../../operations/migration/planning/plan-draft.ts';
 import type { MigrationDocument } from '../../operations/report/documents.ts';
 import { objectLines } from '../../operations/report/migration-plan-lines.ts';
 import { migrationPlanPage } from '../../operations/report/migration-plan-page.ts';

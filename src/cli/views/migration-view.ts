@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path';
 import { WHAT_A_STATEMENT_IS } from '../../gate/grounds.ts';
-import { willExpose } from '../../operations/migration/stage-status.ts';
+import { willExpose } from '../../operations/migration/stages/stage-status.ts';
 import type { MigrationDocument, OpenTask, StageDocument } from '../../operations/report/documents.ts';
 import { BRIEF } from '../../operations/status/task-words.ts';
 import { isConverting } from '../../playbook/stages.ts';

@@ -1,7 +1,13 @@
 /** Shows a round of signatures: who must still sign, where their texts are, and how they sign. */
 
 import type { SessionOptions } from '../../operations/caller.ts';
-import { type Round, roundOf, signatureFile, textFile, writeTexts } from '../../operations/migration/signing-round.ts';
+import {
+  type Round,
+  roundOf,
+  signatureFile,
+  textFile,
+  writeTexts,
+} from '../../operations/migration/signatures/signing-round.ts';
 import type { ToSign } from '../../operations/status/next-command.ts';
 import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import { quantity, time } from '../../primitives/encoding/quantities.ts';

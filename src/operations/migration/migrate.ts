@@ -23,7 +23,6 @@ import { isAboutCertificates } from '../status/wave-plan.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
-import { isListed } from './listed-objects.ts';
 import {
   type MigrationDraft,
   missingSignatures,
@@ -31,14 +30,15 @@ import {
   partsOfPlan,
   planMigration,
   shownStages,
-} from './plan-migration.ts';
+} from './planning/plan-migration.ts';
+import type { SavedPlan } from './planning/saved-plan.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
 import { conclude, type Ending, interruptedParts, type MigrationResult, type Parts, planToConfirm } from './result.ts';
-import { keepCertificates, makeFoldersOfBlocked, runStages } from './run-stages.ts';
-import type { SavedPlan } from './saved-plan.ts';
-import { sharingStages } from './sharing.ts';
-import type { GivenConsents } from './stage-status.ts';
+import { isListed } from './routes/listed-objects.ts';
+import { keepCertificates, makeFoldersOfBlocked, runStages } from './stages/run-stages.ts';
+import { sharingStages } from './stages/sharing.ts';
+import type { GivenConsents } from './stages/stage-status.ts';
 import type { MigrationOptions } from './work.ts';
 
 export interface MigrateOptions extends MigrationOptions, GivenConsents {
@@ -141,7 +141,7 @@ async function savedPlanOf(options: MigrateOptions): Promise<SavedPlan | undefin
     throw new KeyferryError('usage', 'The plan is in a file already; nothing was done.', {
       hint: `Show it with: keyferry plan show ${quotedPath(options.plan)}`,
     });
-  return await (await import('./saved-plan.ts')).SavedPlan.open(options.plan, options);
+  return await (await import('./planning/saved-plan.ts')).SavedPlan.open(options.plan, options);
 }
 
 async function endWithPlan(command: Command, draft: MigrationDraft, signatures: readonly Task[]): Promise<Ending> {
@@ -205,7 +205,7 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
 
 async function recordCutOver({ options, callbacks }: Command, { work, found }: MigrationDraft): Promise<number> {
   if (!options.cutOver || canSwitchOffKeys(work.from)) return 0;
-  const job = await import('./cut-over.ts');
+  const job = await import('./retirement/cut-over.ts');
   return await job.recordCutOver(work, found, callbacks.confirmCutOver);
 }
 

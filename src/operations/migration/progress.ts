@@ -35,9 +35,9 @@ import { continueRun } from '../runs/continue-run.ts';
 import { wholeListOf } from '../runs/ready-run.ts';
 import type { Follow } from '../runs/start-run.ts';
 import { isOver } from '../status/run-record.ts';
-import { hasCorrectedRows, hasTouchedFiles } from './outdated-run.ts';
-import { playbookOf } from './playbook-changes.ts';
-import { givenInputs } from './stage.ts';
+import { hasCorrectedRows, hasTouchedFiles } from './stages/outdated-run.ts';
+import { playbookOf } from './stages/playbook-changes.ts';
+import { givenInputs } from './stages/stage.ts';
 import type { MigrationOptions, Work } from './work.ts';
 
 export interface OpenMigration extends Work {
@@ -95,7 +95,8 @@ export async function openMigration(caller: Caller, asked: MigrationOptions, fol
   const simulated = [from.name, to.name, migration.escrow ?? []]
     .flat()
     .filter((name) => file.devices[name]?.driver === 'simulated');
-  const escrowGaps = migration.escrow === undefined ? undefined : new (await import('./escrow-gaps.ts')).EscrowGaps();
+  const escrowGaps =
+    migration.escrow === undefined ? undefined : new (await import('./stages/escrow-gaps.ts')).EscrowGaps();
   const lists = { list, decisions: readDecisions(migration, list, new Names()) };
   return { ...work, escrowGaps, follow: followRun, from, to, simulated, surveyed: {}, mover, ...lists, ...written };
 }

@@ -8,13 +8,13 @@ import { checkedObject, nameOfObject } from '../status/open-objects.ts';
 import { openWorkOf } from '../status/open-work.ts';
 import { mergeTasks, type Task, type TaskKind } from '../status/tasks.ts';
 import type { CheckedObject } from './check/check-device.ts';
-import type { FoundStages } from './find-stages.ts';
-import { isListed } from './listed-objects.ts';
-import type { PlannedStages } from './planned-stages.ts';
 import type { OpenMigration } from './progress.ts';
-import type { GivenConsents } from './stage-status.ts';
-import { awaitsRecipient } from './stage-status.ts';
-import { exposingStages, optionTasks, type StageTasks } from './stage-tasks.ts';
+import { isListed } from './routes/listed-objects.ts';
+import type { FoundStages } from './stages/find-stages.ts';
+import type { PlannedStages } from './stages/planned-stages.ts';
+import type { GivenConsents } from './stages/stage-status.ts';
+import { awaitsRecipient } from './stages/stage-status.ts';
+import { exposingStages, optionTasks, type StageTasks } from './stages/stage-tasks.ts';
 
 interface Attempt extends Pick<FoundStages, 'listed' | 'versions' | 'dueRequests' | 'obstacles'> {
   readonly planned: PlannedStages;

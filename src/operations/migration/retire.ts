@@ -25,11 +25,8 @@ import { lastStatementTasks, workingKeyTasks } from '../status/working-keys.ts';
 import type { CheckedObject } from './check/check-device.ts';
 import { checkOldDevice } from './check/check-old-device.ts';
 import { checkJson } from './check/check-report.ts';
-import { isListed, listedIn } from './listed-objects.ts';
 import type { MigrationCallbacks } from './migrate.ts';
-import { retiringPlaybookOf } from './playbook-changes.ts';
 import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
-import { ReadyKeys } from './ready-keys.ts';
 import {
   conclude,
   type Ending,
@@ -40,8 +37,11 @@ import {
   planToConfirm,
   remedied,
 } from './result.ts';
-import { givenInputs, planStage, readStage, runStage, type Stage, stageDocument } from './stage.ts';
-import { retiredKeys, statedKeys } from './statements.ts';
+import { ReadyKeys } from './retirement/ready-keys.ts';
+import { retiredKeys, statedKeys } from './retirement/statements.ts';
+import { isListed, listedIn } from './routes/listed-objects.ts';
+import { retiringPlaybookOf } from './stages/playbook-changes.ts';
+import { givenInputs, planStage, readStage, runStage, type Stage, stageDocument } from './stages/stage.ts';
 import type { MigrationOptions } from './work.ts';
 
 export interface RetireOptions extends MigrationOptions {

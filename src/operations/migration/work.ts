@@ -2,7 +2,7 @@
 import type { Migration } from '../../playbook/migration-file.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import type { Follow } from '../runs/start-run.ts';
-import type { EscrowGaps } from './escrow-gaps.ts';
+import type { EscrowGaps } from './stages/escrow-gaps.ts';
 
 export interface MigrationOptions extends SessionOptions {
   /** The path of the migration's file. */

@@ -29,7 +29,7 @@ import { requireOtherDevices } from '../../devices/swapped-devices.ts';
 import { readDevices } from '../../project/read-devices.ts';
 import { ledgerIn } from '../../project/read-ledger.ts';
 import type { ExplainedObject } from '../../report/documents.ts';
-import type { ObstacleOf } from '../obstacles.ts';
+import type { ObstacleOf } from '../routes/obstacles.ts';
 import { type CheckedDevice, type CheckedObject, checkDevice } from './check-device.ts';
 import { type CheckReport, checkReport, checkRow, type LostUses, lostUsesOf } from './check-report.ts';
 import { forgottenRetirementNotes, forgottenUsesNotes, wayBackNotes, weakSuccessorNotes } from './switch-off-notes.ts';

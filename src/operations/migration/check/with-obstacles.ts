@@ -6,7 +6,7 @@ import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { objectName } from '../../../records/ledger/record-facts.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import type { Caller, SessionOptions } from '../../caller.ts';
-import type { Obstacle, ObstacleOf } from '../obstacles.ts';
+import type { Obstacle, ObstacleOf } from '../routes/obstacles.ts';
 import type { CheckedDevice, CheckedObject } from './check-device.ts';
 
 interface Options extends SessionOptions {
@@ -60,8 +60,8 @@ async function read(caller: Caller, { objects }: CheckedDevice, options: Options
   const { ledger: _ledger, obstacleOf: _obstacleOf, record: _record, file, ...session } = options;
   if (file === undefined) return undefined;
   const [{ MAX_PLANNED_OBJECTS }, { readObstacles }] = [
-    await import('../obstacles.ts'),
-    await import('../read-routes.ts'),
+    await import('../routes/obstacles.ts'),
+    await import('../routes/read-routes.ts'),
   ];
   return objects.length > MAX_PLANNED_OBJECTS ? undefined : await readObstacles(caller, session, file);
 }

@@ -31,7 +31,7 @@ export function surveyWithRoutes(
   if (file === undefined || options.to.length !== 1) return surveyDevice(caller, name, options);
   return withDevicePool({ ...caller, trials: new Map() }, {}, async (pooled) => {
     const survey = await surveyDevice(pooled, name, options);
-    return await (await import('../read-routes.ts')).withRoutes(pooled, options, file, survey);
+    return await (await import('../routes/read-routes.ts')).withRoutes(pooled, options, file, survey);
   });
 }
 

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { releaseKeys, type Stage } from '../../../../src/operations/migration/stage.ts';
+import { releaseKeys, type Stage } from '../../../../src/operations/migration/stages/stage.ts';
 import { pinOf } from '../../../../src/plan/saved/pinned-items.ts';
 import type { SavedStage } from '../../../../src/records/plans/migration-plan.ts';
 import { type Plan, releaseItems } from '../../../../src/records/plans/model.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { stageStatus } from '../../../../src/operations/migration/stage-status.ts';
+import { stageStatus } from '../../../../src/operations/migration/stages/stage-status.ts';
 import { readPlanFile } from '../../../../src/plan/saved/plan-file.ts';
 import { documentDigest } from '../../../../src/records/plans/digest.ts';
 import type { PlanItem, PlanStepLine } from '../../../../src/records/plans/model.ts';

@@ -1,0 +1,52 @@
+/** Gives the keys of a step of the retirement their decisions, so that the plan and its approvers have them. */
+
+import { assess } from '../../../gate/assessment/assessed-key.ts';
+import { namesAndMore } from '../../../primitives/encoding/wording.ts';
+import { keptName } from '../../../primitives/keys/compact-record.ts';
+import { KIND_NAMES } from '../../../primitives/keys/decision-kinds.ts';
+import { groupBy } from '../../../primitives/lists-by-key.ts';
+import type { KeyView } from '../../../records/ledger/entry.ts';
+import { withDecisions } from '../../../records/plans/decision.ts';
+import type { KeyList, Listing } from '../../../records/plans/key-list.ts';
+import type { Context } from '../../status/object-needs.ts';
+import { listingOf } from '../progress.ts';
+import type { Stage } from '../stages/stage.ts';
+
+/** The approvers sign a text with this many statements. The plan has the statement of each key. */
+const QUOTED_STATEMENTS = 10;
+
+interface StatedKeys extends Pick<Stage, 'input'> {
+  readonly keys: readonly KeyView[];
+  /** The keys for which nobody has spoken. */
+  readonly unstated: readonly KeyView[];
+}
+
+/** For step 3. Takes all keys if a statement covers the whole migration. */
+export function statedKeys(keys: readonly KeyView[], { ledger, migration: { choices } }: Context): StatedKeys {
+  if (choices.inputs.elsewhere && choices.statement !== undefined) return { keys, unstated: [] };
+  const byStatement = groupBy(keys, (key) => ledger.statements.ownOf('elsewhere', key, choices));
+  const unstated = byStatement.get(undefined) ?? [];
+  byStatement.delete(undefined);
+  const quotes = [...byStatement.keys()].map((text) => `"${text}"`);
+  return {
+    keys: [...byStatement.values()].flat(),
+    unstated,
+    input: { elsewhere: `each key has its own statement: ${namesAndMore(quotes, QUOTED_STATEMENTS)}` },
+  };
+}
+
+/** Leaves out the statements and dispositions that select a key, but do not cover it. */
+export function retiredKeys(
+  keys: readonly KeyView[],
+  listed: ReadonlyMap<string, Listing> | null,
+  { ledger, migration: { choices } }: Context,
+): KeyList {
+  const listingFor = (key: KeyView): Listing => {
+    const counting = ledger.statements
+      .counting(key, choices)
+      .filter(({ kind, value }) => kind !== 'disposition' || value !== 'destroy' || assess(ledger, key)?.discard);
+    return withDecisions(listingOf(key.locator, listed), counting, KIND_NAMES);
+  };
+  const found = new Map(keys.map((key) => [keptName(key.locator), listingFor(key)]));
+  return { found, skipsFixedHalves: choices.isWithoutSwitchOff };
+}
