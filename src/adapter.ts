@@ -11,6 +11,13 @@ export { ABSENT, ambiguous, applied, block, done, note } from './device/kit/acti
 export { changes, creates, destroys } from './device/kit/predictions.ts';
 export { STORE_CERTIFICATE } from './device/kit/successor-contract.ts';
 export type { KeyCertificate } from './device/kit/successors/certificate-file.ts';
+export {
+  type Property,
+  type PropertyRow,
+  type PropertyTable,
+  restrictionsBy,
+  rowOf,
+} from './device/properties/property-table.ts';
 export type { CallLimit } from './device/store/call-limit.ts';
 export type {
   AdapterDefinition,
@@ -41,13 +48,6 @@ export { KeyferryError } from './primitives/errors/keyferry-error.ts';
 export type { EcbSample } from './primitives/keys/fingerprint.ts';
 export { PROBE_BLOCKS, PROBE_MESSAGE, PROBE_SESSION_KEY } from './primitives/keys/fingerprint.ts';
 export type { KeyRef, Versions } from './primitives/keys/key-record.ts';
-export {
-  type Property,
-  type PropertyRow,
-  type PropertyTable,
-  restrictionsBy,
-  rowOf,
-} from './primitives/keys/property-table.ts';
 export { HIDDEN, type RestrictionName, type Restrictions } from './primitives/keys/restrictions.ts';
 export type { Secret } from './primitives/keys/secret.ts';
 export type { WrappedKey } from './primitives/keys/wrapped-key.ts';

@@ -66,7 +66,7 @@ const ALLOWED = new Set([
   'src/primitives/errors/interruption.ts',
   'src/primitives/errors/keyferry-error.ts',
   // Refuses a placeholder as the value of an option.
-  'src/primitives/keys/statement.ts',
+  'src/playbook/answers/statement.ts',
   'src/primitives/schema/nearest.ts',
   'src/simulators/consoles/editions.ts',
   'src/simulators/consoles/tools.ts',

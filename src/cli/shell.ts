@@ -2,9 +2,9 @@
 import { join, resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { Caller, SessionOptions } from '../operations/caller.ts';
+import { whyNoStatement } from '../playbook/answers/statement.ts';
 import { quoted, quotedPath } from '../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
-import { whyNoStatement } from '../primitives/keys/statement.ts';
 import { escapeControls } from './terminal/display-width.ts';
 import type { Interrupts } from './terminal/interrupts.ts';
 import type { Io } from './terminal/io.ts';

@@ -5,11 +5,11 @@
 
 import type { Fingerprint } from '../primitives/keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, Locator } from '../primitives/keys/key-record.ts';
-import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../primitives/keys/trial.ts';
 import type { CreationRecord } from './action-call.ts';
 import type { OtherObject } from './other-object.ts';
 import type { SiteAnswer } from './receipts.ts';
 import type { CryptRequest, CryptResult, FillRequest } from './requests.ts';
+import type { ArrivedKey, SentKey, TrialRequest, Tried } from './trial.ts';
 import type { Surroundings } from './twin.ts';
 
 export type Abilities = TestsLimits &

@@ -12,7 +12,6 @@
  * process of their own.
  */
 
-import type { Difference } from '../primitives/keys/differences.ts';
 import type { EcbSample, Fingerprint, FingerprintMethod } from '../primitives/keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, KeyType, Locator } from '../primitives/keys/key-record.ts';
 import type { Secret } from '../primitives/keys/secret.ts';
@@ -23,6 +22,7 @@ import type { ActionSpec } from './action-spec.ts';
 import type { Conventions } from './conventions.ts';
 import type { Capabilities, DeviceDescription } from './description.ts';
 import type { OtherObject } from './other-object.ts';
+import type { Difference } from './properties/differences.ts';
 import type { RunbookWriter } from './runbook.ts';
 import type { TwinBuilder } from './twin.ts';
 

@@ -16,14 +16,14 @@
 import { setsAttribute } from '../device/action-spec.ts';
 import type { Finding } from '../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../device/in-parallel.ts';
+import type { Difference } from '../device/properties/differences.ts';
+import { isTooLongToTry } from '../device/trial.ts';
 import { runsAgainstDecryption, runsAgainstEncryption } from '../gate/assessment/recorded.ts';
 import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Playbook, Scope, Step } from '../playbook/model.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
-import type { Difference } from '../primitives/keys/differences.ts';
 import { isKeyRef, shownName } from '../primitives/keys/key-record.ts';
 import { isAbility } from '../primitives/keys/restrictions.ts';
-import { isTooLongToTry } from '../primitives/keys/trial.ts';
 import { groupBy } from '../primitives/lists-by-key.ts';
 import { SamePaths } from '../primitives/storage/same-path.ts';
 import { rollbacksOf } from '../records/ledger/way-back.ts';

@@ -1,9 +1,9 @@
 /** The state of one item while the planner previews its steps. */
 
 import type { Finding } from '../device/adapter.ts';
+import type { Difference } from '../device/properties/differences.ts';
 import type { Answers } from '../gate/verdict.ts';
 import type { Scope } from '../playbook/model.ts';
-import type { Difference } from '../primitives/keys/differences.ts';
 import type { FingerprintMethod } from '../primitives/keys/fingerprint.ts';
 import type { KeyRecord } from '../primitives/keys/key-record.ts';
 import type { ItemCause } from '../records/plans/causes.ts';

@@ -5,8 +5,8 @@
  */
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { Secret } from '../primitives/keys/secret.ts';
-import { whyNoStatement } from '../primitives/keys/statement.ts';
 import { suggestion } from '../primitives/schema/nearest.ts';
+import { whyNoStatement } from './answers/statement.ts';
 import type { InputSpec, Json, Playbook } from './model.ts';
 import { resolveSecret, type SecretPorts } from './resolve-secret.ts';
 import type { SecretReference } from './secret-reference.ts';

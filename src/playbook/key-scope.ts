@@ -1,9 +1,9 @@
 /** Gives expressions the fields of a key, as the inventory has them. */
 
+import { hasFixedUses } from '../device/properties/working-key.ts';
 import { hashOfSource } from '../primitives/keys/hmac-hash.ts';
 import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../primitives/keys/key-record.ts';
 import { keyFileName, plainLabel } from '../primitives/keys/plain-label.ts';
-import { hasFixedUses } from '../primitives/keys/working-key.ts';
 import type { KeyScope } from './model.ts';
 
 /** The decisions of the plan about a key. */

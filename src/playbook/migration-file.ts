@@ -2,7 +2,10 @@
 
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { WITHOUT_SWITCH_OFF } from '../device/properties/working-key.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
+import { type ArgsOf, object, optional, path, required } from '../primitives/schema/shape.ts';
+import { decodeText, readSource } from '../primitives/storage/text.ts';
 import {
   DECISION_FIELDS,
   DECISION_KINDS,
@@ -10,11 +13,8 @@ import {
   JUSTIFICATION,
   KIND_NAMES,
   mistakesIn,
-} from '../primitives/keys/decision-kinds.ts';
-import { whyNoStatement } from '../primitives/keys/statement.ts';
-import { WITHOUT_SWITCH_OFF } from '../primitives/keys/working-key.ts';
-import { type ArgsOf, object, optional, path, required } from '../primitives/schema/shape.ts';
-import { decodeText, readSource } from '../primitives/storage/text.ts';
+} from './answers/decision-kinds.ts';
+import { whyNoStatement } from './answers/statement.ts';
 import { checkShape } from './check-shape.ts';
 import {
   entryOf,

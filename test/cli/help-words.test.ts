@@ -2,10 +2,10 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { WITHOUT_SWITCH_OFF } from '../../src/device/properties/working-key.ts';
 import { WORD_HELP, wordHelp } from '../../src/operations/status/word-help.ts';
+import { DECISION_FIELDS } from '../../src/playbook/answers/decision-kinds.ts';
 import { readMigration } from '../../src/playbook/migration-file.ts';
-import { DECISION_FIELDS } from '../../src/primitives/keys/decision-kinds.ts';
-import { WITHOUT_SWITCH_OFF } from '../../src/primitives/keys/working-key.ts';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { keyferry } from '../support/cli/cli-in-process.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';

@@ -6,7 +6,7 @@
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { kindName } from '../../src/primitives/keys/trial.ts';
+import { kindName } from '../../src/device/trial.ts';
 import { mechanismSentences } from '../../src/records/plans/model.ts';
 import { changed } from '../support/engine/engine-harness.ts';
 import { type OddDevice, oddDevice, openOdd } from '../support/pkcs11/odd-devices.ts';

@@ -1,5 +1,5 @@
 /** Builds the decisions of a migration without its files. */
-import type { DecisionFields } from '../../src/primitives/keys/decision-kinds.ts';
+import type { DecisionFields } from '../../src/playbook/answers/decision-kinds.ts';
 import { Decisions } from '../../src/records/decisions/decisions.ts';
 import { Names } from '../../src/records/identity/names.ts';
 import { decisionsOf } from '../../src/records/plans/decision.ts';

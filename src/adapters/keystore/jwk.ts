@@ -1,10 +1,10 @@
 /** Reads a JSON Web Key or a set of them (RFC 7517, RFC 7518 and RFC 8037). */
 
 import { createSecretKey, type JsonWebKey, X509Certificate } from 'node:crypto';
+import { type Property, type PropertyTable, restrictionsBy } from '../../device/properties/property-table.ts';
 import { readHash } from '../../primitives/keys/hmac-hash.ts';
 import type { Usage } from '../../primitives/keys/key-record.ts';
 import { SECRET_BYTES } from '../../primitives/keys/key-types.ts';
-import { type Property, type PropertyTable, restrictionsBy } from '../../primitives/keys/property-table.ts';
 import {
   type Contents,
   damaged,

@@ -1,6 +1,6 @@
 /** Chooses the key spec for the copy or successor of an HMAC key. The spec fixes the hash for ever. */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { type Difference, FIXED_HASH, keyDifference } from '../../primitives/keys/differences.ts';
+import { type Difference, FIXED_HASH, keyDifference } from '../../device/properties/differences.ts';
 import {
   HASH_SETTINGS,
   hashInWords,

@@ -2,10 +2,10 @@
 
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import { hasHmacType } from '../../primitives/keys/allowed-losses.ts';
-import type { ImportParameters } from '../../primitives/keys/import-parameters.ts';
 import type { KeyRef } from '../../primitives/keys/key-record.ts';
 import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import type { KmsConnection } from './connection.ts';
+import type { ImportParameters } from './import-parameters.ts';
 import { specModel } from './key-model.ts';
 import { inWords, keyIdOf } from './locate.ts';
 import { isSymmetric, materialIdOf } from './materials.ts';

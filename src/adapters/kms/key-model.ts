@@ -4,6 +4,7 @@
  * https://docs.aws.amazon.com/kms/latest/developerguide/symm-asymm-choose-key-spec.html
  */
 import type { KeyMetadata, KeySpec, KeyUsageType } from '@aws-sdk/client-kms';
+import { KMS_USAGES } from '../../device/services/kms-usage.ts';
 import {
   type Curve,
   type KeyAttributes,
@@ -16,7 +17,6 @@ import {
   NAMED_CURVES,
   type NamedCurve,
 } from '../../primitives/keys/key-record.ts';
-import { KMS_USAGES } from '../../primitives/keys/kms-usage.ts';
 import { isInChina } from './identity.ts';
 import { LABEL_TAG, type Tags } from './key-tags.ts';
 

@@ -1,5 +1,5 @@
 /** Foresees the uses that a key loses in AWS KMS, by the rule with which the gate later asks for `allow_lost`. */
-import { type Difference, keyDifference } from '../../primitives/keys/differences.ts';
+import { type Difference, keyDifference } from '../../device/properties/differences.ts';
 import { lostUses, neededUses } from '../../primitives/keys/idle-uses.ts';
 import { type KeyRef, usesIn } from '../../primitives/keys/key-record.ts';
 import { attributesOf, type ImportableSpec, type KeyUsage } from './key-model.ts';

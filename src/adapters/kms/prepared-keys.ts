@@ -5,9 +5,9 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { Finding } from '../../device/adapter.ts';
 import { block, note } from '../../device/kit/action.ts';
+import { readKmsKeyName } from '../../device/services/kms-key-name.ts';
 import { sameFingerprint } from '../../primitives/keys/fingerprint.ts';
 import type { KeyRef } from '../../primitives/keys/key-record.ts';
-import { readKmsKeyName } from '../../primitives/keys/kms-key-name.ts';
 import { findTarget } from './aliases.ts';
 import type { KmsConnection } from './connection.ts';
 import { type CreationArguments, readCreation } from './creation.ts';

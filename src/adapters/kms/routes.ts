@@ -9,11 +9,11 @@ import { blockMechanism, type Finding } from '../../device/adapter.ts';
 import { type BlockCause, block, REFUSED_KIND } from '../../device/kit/action.ts';
 import { hasHmacType } from '../../primitives/keys/allowed-losses.ts';
 import { readHash } from '../../primitives/keys/hmac-hash.ts';
-import type { ImportParametersFields } from '../../primitives/keys/import-parameters.ts';
 import type { KeyRef, NamedCurve } from '../../primitives/keys/key-record.ts';
 import { CURVE_BY_BITS } from '../../primitives/keys/key-types.ts';
 import { oaepCapacity, WRAP_MECHANISMS } from '../../primitives/keys/wrap-mechanism.ts';
 import { isInChina } from './identity.ts';
+import type { ImportParametersFields } from './import-parameters.ts';
 import { type ImportableSpec, type KeyUsage, SPEC_BY_CURVE, specModel, usagesOf } from './key-model.ts';
 
 export type WrappingSpec = ImportParametersFields['wrappingKeySpec'];

@@ -35,6 +35,7 @@ import { inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice, saltOf } from '../../device/kit/acting-device.ts';
 import { type Arguments, ambiguous, type Source } from '../../device/kit/action.ts';
 import { asObject } from '../../device/kit/arguments.ts';
+import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../../device/trial.ts';
 import type { Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
@@ -50,7 +51,6 @@ import {
   type Locator,
 } from '../../primitives/keys/key-record.ts';
 import { objectInWords } from '../../primitives/keys/other-object.ts';
-import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../../primitives/keys/trial.ts';
 import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError, type CallContext } from './module/ckr-errors.ts';

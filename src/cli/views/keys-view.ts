@@ -1,9 +1,9 @@
 /** Shows the keys of a device. */
 
 import { keyJson } from '../../operations/report/key-json.ts';
+import { countsAsKey, uncountedText } from '../../operations/status/key-total.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { type KeyRecord, keyKind } from '../../primitives/keys/key-record.ts';
-import { countsAsKey, uncountedText } from '../../primitives/keys/key-total.ts';
 import { isAbility } from '../../primitives/keys/restrictions.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';

@@ -1,11 +1,11 @@
 /** Shows the test of two devices: each kind of key when it ends, and the page that operators can send on. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
+import type { Trial } from '../../device/trial.ts';
 import { html } from '../../operations/report/markup.ts';
 import { table } from '../../operations/report/page.ts';
 import type { KindResult } from '../../plan/wrapping/route-test.ts';
 import { time } from '../../primitives/encoding/quantities.ts';
-import type { Trial } from '../../primitives/keys/trial.ts';
 import { weakPartsOf } from '../../primitives/keys/wrap-mechanism.ts';
 import { obstacleInWords } from '../../records/plans/trial-sentences.ts';
 import { escapeControls } from '../terminal/display-width.ts';

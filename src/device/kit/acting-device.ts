@@ -6,7 +6,6 @@
 import { uptime } from 'node:os';
 import type { ErrorCode } from '../../primitives/errors/codes.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import type { Difference } from '../../primitives/keys/differences.ts';
 import {
   carriesMark,
   isKeyRef,
@@ -18,6 +17,7 @@ import {
 import { arrivalOf } from '../action-spec.ts';
 import type { ActionCall, ActionResult, Device, Finding, Forecast, Mark, Reconciliation } from '../adapter.ts';
 import { inParallel } from '../in-parallel.ts';
+import type { Difference } from '../properties/differences.ts';
 import { type Action, type ActionTable, type Arguments, blocksOnError, type Source } from './action.ts';
 import { checkedArguments, type Purpose } from './check-arguments.ts';
 import { differencesWithout, type KeepingDevice, lossesWithout, lostAbilities } from './lost-restrictions.ts';

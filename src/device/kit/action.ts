@@ -4,7 +4,6 @@
  */
 import type { ErrorCode } from '../../primitives/errors/codes.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import type { Difference } from '../../primitives/keys/differences.ts';
 import type { ArgsOf, LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type {
@@ -16,6 +15,7 @@ import type {
   Reconciliation,
   SourceFingerprint,
 } from '../adapter.ts';
+import type { Difference } from '../properties/differences.ts';
 
 export type Arguments = Readonly<Record<string, unknown>>;
 

@@ -4,7 +4,6 @@
  * does not declare as kept.
  */
 import { HMAC_TYPE, LOSSES_PATTERN, lossesIn } from '../../primitives/keys/allowed-losses.ts';
-import { type Difference, foreignDifferences, keyDifference } from '../../primitives/keys/differences.ts';
 import { ofSuccessor } from '../../primitives/keys/idle-uses.ts';
 import { isKeyRef } from '../../primitives/keys/key-record.ts';
 import {
@@ -21,6 +20,7 @@ import {
 import { optional } from '../../primitives/schema/shape.ts';
 import { type ActionSpec, arrivalOf } from '../action-spec.ts';
 import type { Finding } from '../adapter.ts';
+import { type Difference, foreignDifferences, keyDifference } from '../properties/differences.ts';
 import { type Arguments, block, note } from './action.ts';
 
 /** Text with commas, because an input of a playbook can only be text. */

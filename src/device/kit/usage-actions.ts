@@ -17,9 +17,9 @@ import {
   usesIn,
 } from '../../primitives/keys/key-record.ts';
 import { hasUnknownUses } from '../../primitives/keys/unknown-uses.ts';
-import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { object, required } from '../../primitives/schema/shape.ts';
 import type { ActionResult, Finding } from '../adapter.ts';
+import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../properties/working-key.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { ABSENT, actionsOver, ambiguous, applied, block, done, note, routineNote } from './action.ts';
 import { key, permanent } from './arguments.ts';

@@ -1,7 +1,6 @@
 /** The actions with which a KeyStore generates successors, signs their CSRs, and takes their certificates. */
 
 import type { SignatureHash } from '../../primitives/formats/certificates/x509-parts.ts';
-import { keyDifference } from '../../primitives/keys/differences.ts';
 import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
 import { type KeyRef, labelText, usesIn } from '../../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../../primitives/keys/public-key.ts';
@@ -25,6 +24,7 @@ import {
 } from '../kit/successors/kinds.ts';
 import { requestCertificateBy } from '../kit/successors/request-certificate.ts';
 import { writePublicKeyBy } from '../kit/successors/write-public-key.ts';
+import { keyDifference } from '../properties/differences.ts';
 import { privateKeyWith } from './arrivals.ts';
 import { unusableStateOf } from './key-states.ts';
 import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';

@@ -1,7 +1,6 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
 
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { foreignDifferences, keyDifference } from '../../primitives/keys/differences.ts';
 import {
   type KeyRef,
   keyAttributes,
@@ -18,6 +17,7 @@ import { targetCompanions } from '../kit/companions.ts';
 import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';
 import { successorAction } from '../kit/require-successor.ts';
+import { foreignDifferences, keyDifference } from '../properties/differences.ts';
 import { arrivalFindings, successorOf } from './arrivals.ts';
 import { type CallLimit, limitOf } from './call-limit.ts';
 import { asKeyferryError } from './foreign-errors.ts';

@@ -1,6 +1,5 @@
 /** Derives the methods of a KeyDevice from a KeyStore. */
 import { type EcbSample, FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
-import { KeyNotes } from '../../primitives/keys/key-notes.ts';
 import {
   carriesMark,
   isKeyRef,
@@ -27,6 +26,7 @@ import { ActingDevice } from '../kit/acting-device.ts';
 import type { ActionTable, Arguments, Source } from '../kit/action.ts';
 import { listedObject } from '../kit/listed-object.ts';
 import { groupRepeated } from '../kit/repeated-keys.ts';
+import { KeyNotes } from '../properties/key-notes.ts';
 import { forgetHoldings } from './arrivals.ts';
 import type { KeySource } from './key-source.ts';
 import { isGivenUp, unusableStateOf, unusedLabel } from './key-states.ts';

@@ -5,7 +5,7 @@
 
 import type { BoundDevice } from '../../device/adapter.ts';
 import { conventionsOf } from '../../device/conventions.ts';
-import { applicationName } from '../../primitives/keys/application-name.ts';
+import { applicationName } from '../../device/names/application-name.ts';
 import {
   type KeyRecord,
   type Locator,

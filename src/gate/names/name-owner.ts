@@ -3,7 +3,7 @@
  * one old key does not serve the applications of another one.
  */
 import { conventionsOf } from '../../device/conventions.ts';
-import { applicationName } from '../../primitives/keys/application-name.ts';
+import { applicationName } from '../../device/names/application-name.ts';
 import { type Locator, labelText, locatorName, renamed, shownName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';

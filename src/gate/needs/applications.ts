@@ -6,10 +6,10 @@
  */
 
 import { oldKeyHas, saltBytes } from '../../device/proof/material.ts';
+import { WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
+import { whyNoStatement } from '../../playbook/answers/statement.ts';
 import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
 import { canReadData, shownName } from '../../primitives/keys/key-record.ts';
-import { whyNoStatement } from '../../primitives/keys/statement.ts';
-import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import type { UnusedStatement } from '../../records/ledger/facts.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';

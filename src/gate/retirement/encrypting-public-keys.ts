@@ -5,10 +5,10 @@
 
 import { conventionsOf } from '../../device/conventions.ts';
 import { saltBytes } from '../../device/proof/material.ts';
+import { hasFixedUses } from '../../device/properties/working-key.ts';
 import { compactLocator } from '../../primitives/keys/compact-record.ts';
 import { halvesAmong } from '../../primitives/keys/halves.ts';
 import { ENCRYPTING, type KeyRecord, type Locator, usesIn } from '../../primitives/keys/key-record.ts';
-import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import type { DeviceIndex } from '../substitutes/device-index.ts';
 
 export interface EncryptingPublicKey {

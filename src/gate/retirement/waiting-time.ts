@@ -4,9 +4,9 @@
  */
 
 import type { RetirementVerdict } from '../../device/built-in/connection.ts';
+import { hasFixedUses } from '../../device/properties/working-key.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { type KeyRecord, usesIn } from '../../primitives/keys/key-record.ts';
-import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { hasRemovedStatement, type OutOfService, outOfService } from '../../records/ledger/out-of-service.ts';

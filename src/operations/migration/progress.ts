@@ -3,6 +3,7 @@
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../../device/adapter.ts';
 import { listedName, readDecisions } from '../../plan/selection/listed-keys.ts';
+import { isStatementKind, KIND_NAMES } from '../../playbook/answers/decision-kinds.ts';
 import { expected, readInput } from '../../playbook/inputs.ts';
 import { requireKnownWords } from '../../playbook/known-words.ts';
 import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
@@ -12,7 +13,6 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
 import { keptName } from '../../primitives/keys/compact-record.ts';
-import { isStatementKind, KIND_NAMES } from '../../primitives/keys/decision-kinds.ts';
 import { requireKnownHash } from '../../primitives/keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';

@@ -1,11 +1,11 @@
 /** Takes one step of the retirement for the keys of a migration that the check has cleared. */
 
 import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
 import { destroyingRuns } from '../../gate/assessment/places.ts';
 import { endOfWaitingTime, type RetirementStep } from '../../gate/assessment/retirement.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { markClaims } from '../../records/journal/device-claims.ts';
 import type { KeyView } from '../../records/ledger/entry.ts';
 import { FINDINGS, holdsUpOnlyDestruction } from '../../records/ledger/findings.ts';

@@ -1,9 +1,9 @@
 /** Compares the decisions of a migration with the objects of its old device, before any of them counts. */
 import { hasVoidTrust, wasStatedUnused } from '../../gate/assessment/recorded.ts';
+import { isStatementKind } from '../../playbook/answers/decision-kinds.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../primitives/errors/or-error.ts';
-import { isStatementKind } from '../../primitives/keys/decision-kinds.ts';
 import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';

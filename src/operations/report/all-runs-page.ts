@@ -1,8 +1,8 @@
 /** Writes the page of a whole migration, for the evidence, `report --all` and `overview`. */
 
 import { createHash } from 'node:crypto';
+import { KeyNotes } from '../../device/properties/key-notes.ts';
 import { count, time } from '../../primitives/encoding/quantities.ts';
-import { KeyNotes } from '../../primitives/keys/key-notes.ts';
 import { isEscrow, itemName } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
 import type { Overview } from '../status/overview.ts';

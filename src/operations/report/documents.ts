@@ -3,9 +3,9 @@
  * because other programs read them. docs/8-reference/command-line.md says what they mean.
  */
 
+import type { Trial } from '../../device/trial.ts';
 import type { MigrationEdit } from '../../playbook/migration-edit.ts';
 import type { ErrorRecord } from '../../primitives/errors/keyferry-error.ts';
-import type { Trial } from '../../primitives/keys/trial.ts';
 
 /** The output of `keyferry plan --json`. */
 export interface PlanDocument {

@@ -1,9 +1,9 @@
 /** Writes the record of a run as an HTML page for people: what happened, what needs attention, and every key. */
 
 import { createHash } from 'node:crypto';
+import { KeyNotes } from '../../device/properties/key-notes.ts';
 import { isMissed, missedCount } from '../../plan/selection/missed-keys.ts';
 import { count, keys, time } from '../../primitives/encoding/quantities.ts';
-import { KeyNotes } from '../../primitives/keys/key-notes.ts';
 import { keyKind, locatorName } from '../../primitives/keys/key-record.ts';
 import { VERIFY_CHECK } from '../../records/journal/entry.ts';
 import type { StoredItem } from '../../records/journal/journal.ts';

@@ -1,6 +1,6 @@
 /** Says which run `keyferry verify` takes by default, and in which run `verify --all` compares each key and file. */
 
-import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
+import { withoutBackupMark } from '../../device/names/backup-mark.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import type { StoredItem } from '../../records/journal/journal.ts';
 import type { PlanHead } from '../../records/plans/model.ts';

@@ -1,6 +1,6 @@
 /** Collects the facts about key material that auditors ask for: plaintext, and copies that can be exported. */
 
-import { OWN_FORMAT } from '../../primitives/keys/differences.ts';
+import { OWN_FORMAT } from '../../device/properties/differences.ts';
 import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { isEscrow, itemName, type PlanDevice, type PlanHead } from '../../records/plans/model.ts';
 import { isForPeople, type Work, workOf } from '../../records/plans/work.ts';

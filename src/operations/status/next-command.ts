@@ -7,6 +7,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
 import type { AssessedKey, Place } from '../../gate/assessment/assessed-key.ts';
 import { acceptedTrust } from '../../gate/assessment/assurances.ts';
 import { isEditedSince, taskAfterPlaybooks } from '../../gate/assessment/open-keys.ts';
@@ -22,7 +23,6 @@ import { isRetiring, STAGES } from '../../playbook/stages.ts';
 import { dayOf, quantity } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
-import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { currentApprovals, isUnsigned } from '../../records/approvals/state.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import { type MigrationPlanHead, runOfPlan } from '../../records/plans/migration-plan.ts';

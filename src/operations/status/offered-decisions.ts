@@ -1,8 +1,9 @@
 /** Writes the entries for `decisions` that answer a task. Each selects exactly the objects that the task asks about. */
+
+import type { DecisionField, DecisionKind } from '../../playbook/answers/decision-kinds.ts';
 import type { Addition } from '../../playbook/migration-edit.ts';
 import { hexDigits } from '../../primitives/encoding/hex.ts';
 import { isPkcs11Uri } from '../../primitives/encoding/pkcs11-uri.ts';
-import type { DecisionField, DecisionKind } from '../../primitives/keys/decision-kinds.ts';
 import { labelText } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { type Selection, unansweredIn } from '../../records/decisions/decisions.ts';

@@ -1,13 +1,13 @@
 /** Gives each task the lines for `migration.yaml` and the command that settle it. */
 
 import { canReencryptFiles, canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
+import { givesUpKey } from '../../playbook/answers/decision-kinds.ts';
 import { type Addition, editOf, type MigrationEdit } from '../../playbook/migration-edit.ts';
 import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../primitives/errors/or-error.ts';
 import { allowedChanges, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
-import { givesUpKey } from '../../primitives/keys/decision-kinds.ts';
-import { WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import type { Decisions } from '../../records/decisions/decisions.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { type Answer, entriesFor, unansweredEntries } from './offered-decisions.ts';

@@ -5,11 +5,11 @@
 
 import { relative } from 'node:path';
 import { canReencryptFiles, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
+import { whyNoStatement } from '../../playbook/answers/statement.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { usersIn } from '../../primitives/keys/allowed-losses.ts';
 import { explainedLosses } from '../../primitives/keys/restrictions.ts';
-import { whyNoStatement } from '../../primitives/keys/statement.ts';
-import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../primitives/keys/working-key.ts';
 import { returnAdvice } from '../../records/ledger/way-back.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { unansweredEntries } from './offered-decisions.ts';

@@ -1,6 +1,6 @@
 /** Counts the attributes that will differ on the copies of a plan, and puts them into sentences. */
 
-import { type Difference, isHistory } from '../../primitives/keys/differences.ts';
+import { type Difference, isHistory } from '../../device/properties/differences.ts';
 import { isAbility } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { MAX_NAMED_KEYS, usesInWords } from '../../records/plans/lost-uses.ts';

@@ -1,7 +1,7 @@
 /** Picks out what people must read before they agree to a plan. It is derived from the plan, so no digest covers it. */
 
-import { isOfEveryImport } from '../../primitives/keys/differences.ts';
-import { KeyNotes } from '../../primitives/keys/key-notes.ts';
+import { isOfEveryImport } from '../../device/properties/differences.ts';
+import { KeyNotes } from '../../device/properties/key-notes.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { pinnedDocument } from '../../records/plans/digest.ts';
 import { finalSentences, isFixedHash, isLocking, isOwnFormat } from '../../records/plans/final-sentences.ts';

@@ -4,6 +4,7 @@
  */
 
 import type { Fact } from '../../device/action-spec.ts';
+import { hasFixedUses } from '../../device/properties/working-key.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { halvesAmong } from '../../primitives/keys/halves.ts';
@@ -15,7 +16,6 @@ import {
   shownName,
   type Usage,
 } from '../../primitives/keys/key-record.ts';
-import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import type { SourceKey } from '../selection/sources.ts';
 

@@ -2,12 +2,12 @@
 
 import type { BoundDevice } from '../../device/adapter.ts';
 import { refOn } from '../../device/proof/material.ts';
+import { NO_WARNING } from '../../device/properties/working-key.ts';
 import { logPositionOf } from '../../gate/assessment/recorded.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { type KeyRecord, shownName } from '../../primitives/keys/key-record.ts';
-import { NO_WARNING } from '../../primitives/keys/working-key.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { doubtsAbout, useAmong, usesSinceStep2 } from '../../records/ledger/usage-record.ts';

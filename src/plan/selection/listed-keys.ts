@@ -1,8 +1,9 @@
 /** Matches the rows of a list with the keys of a device. A row that does not name exactly one key blocks the plan. */
 
+import { hasFixedUses } from '../../device/properties/working-key.ts';
+import type { DecisionKind } from '../../playbook/answers/decision-kinds.ts';
 import type { Migration } from '../../playbook/migration-file.ts';
 import type { Playbook } from '../../playbook/model.ts';
-import type { DecisionKind } from '../../primitives/keys/decision-kinds.ts';
 import { halvesAmong } from '../../primitives/keys/halves.ts';
 import { formsOfKey, formsOfName, formsOfOldest, formsOfShownLabel } from '../../primitives/keys/key-name.ts';
 import {
@@ -12,7 +13,6 @@ import {
   labelText,
   locatorName,
 } from '../../primitives/keys/key-record.ts';
-import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { nearest } from '../../primitives/schema/nearest.ts';
 import { Decisions } from '../../records/decisions/decisions.ts';

@@ -1,19 +1,19 @@
 /** Reads the file of `--keys`: a workbook (xlsx), CSV, or one name or PKCS#11 URI in each line. */
 
 import { basename } from 'node:path';
-import { hexDigits } from '../../primitives/encoding/hex.ts';
-import { isPkcs11Uri, parsePkcs11Uri } from '../../primitives/encoding/pkcs11-uri.ts';
-import { quantity } from '../../primitives/encoding/quantities.ts';
-import { namesAndMore } from '../../primitives/encoding/wording.ts';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { Problems, summarise } from '../../primitives/errors/problems.ts';
 import {
   DECISION_FIELDS,
   type DecisionField,
   decisionFieldOf,
   givesUpKey,
   mistakesIn,
-} from '../../primitives/keys/decision-kinds.ts';
+} from '../../playbook/answers/decision-kinds.ts';
+import { hexDigits } from '../../primitives/encoding/hex.ts';
+import { isPkcs11Uri, parsePkcs11Uri } from '../../primitives/encoding/pkcs11-uri.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { Problems, summarise } from '../../primitives/errors/problems.ts';
 import { labelHex, labelText } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';

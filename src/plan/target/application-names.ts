@@ -4,7 +4,7 @@
  */
 import { isKind } from '../../device/adapter.ts';
 import { conventionsOf } from '../../device/conventions.ts';
-import { applicationName } from '../../primitives/keys/application-name.ts';
+import { applicationName } from '../../device/names/application-name.ts';
 import { type KeyRecord, labelText, locatorName, renamed } from '../../primitives/keys/key-record.ts';
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Candidate } from '../decide-items.ts';

@@ -5,11 +5,11 @@
  */
 
 import { type BoundDevice, blockMechanism, type Finding, fingerprintsFor } from '../../device/adapter.ts';
+import type { Trial } from '../../device/trial.ts';
 import { choosesMechanisms, isAuto } from '../../playbook/auto-mechanism.ts';
 import { type CanaryKind, canaryKindOf, canaryName, ownCanaryName } from '../../playbook/canary-kinds.ts';
 import type { Scope } from '../../playbook/model.ts';
 import { KEY_TYPES, type KeyRecord } from '../../primitives/keys/key-record.ts';
-import type { Trial } from '../../primitives/keys/trial.ts';
 import { carries, FALLBACKS, WEAK_PARTS, weakPartsOf } from '../../primitives/keys/wrap-mechanism.ts';
 import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
 import { comparedCopy } from '../steps/comparisons.ts';

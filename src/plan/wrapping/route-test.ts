@@ -1,9 +1,9 @@
 /** Tries every mechanism that two PKCS#11 devices have in common, with a throw-away key of each usual kind. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
+import { kindName, type Trial, type TrialKind } from '../../device/trial.ts';
 import { CURVES, type KeyAttributes } from '../../primitives/keys/key-record.ts';
 import { kindOnCurve } from '../../primitives/keys/key-types.ts';
-import { kindName, type Trial, type TrialKind } from '../../primitives/keys/trial.ts';
 import { Ladder } from './choose-mechanism.ts';
 import { Trials } from './trials.ts';
 

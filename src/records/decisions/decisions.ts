@@ -7,16 +7,16 @@
  */
 
 import { basename } from 'node:path';
-import { isPkcs11Uri, parsePkcs11Uri } from '../../primitives/encoding/pkcs11-uri.ts';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { orError } from '../../primitives/errors/or-error.ts';
-import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import {
   type DecisionFields,
   type DecisionKind,
   givesUpKey,
   KIND_NAMES,
-} from '../../primitives/keys/decision-kinds.ts';
+} from '../../playbook/answers/decision-kinds.ts';
+import { isPkcs11Uri, parsePkcs11Uri } from '../../primitives/encoding/pkcs11-uri.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { orError } from '../../primitives/errors/or-error.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { formsOfKey, formsOfName, formsOfOldest } from '../../primitives/keys/key-name.ts';
 import { labelHex } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';

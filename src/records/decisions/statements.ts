@@ -3,7 +3,7 @@
  * text is a new one. One for a single name is bound by identity/row-statements.ts, and one for many keys by
  * identity/first-reading.ts.
  */
-import { type DecisionKind, isStatementKind } from '../../primitives/keys/decision-kinds.ts';
+import { type DecisionKind, isStatementKind } from '../../playbook/answers/decision-kinds.ts';
 import { type KeyRecord, labelHex } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { type FirstReadings, recordFirstReading, type StatedKey } from '../identity/first-reading.ts';

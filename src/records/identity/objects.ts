@@ -3,7 +3,7 @@
  * id. A rename changes only which name leads to it. An unchanged name is the same object, unless something contradicts
  * the record. Every computer derives the same objects from the same records, so the ids themselves are not stored.
  */
-import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
+import { withoutBackupMark } from '../../device/names/backup-mark.ts';
 import { ByName } from '../../primitives/keys/by-name.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo, groupBy } from '../../primitives/lists-by-key.ts';

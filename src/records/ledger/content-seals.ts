@@ -7,9 +7,9 @@
 import { createHash, getFips, pbkdf2, scrypt } from 'node:crypto';
 import { promisify } from 'node:util';
 import { type BoundDevice, isPublicObject, type OtherObject } from '../../device/adapter.ts';
+import { withoutBackupMark } from '../../device/names/backup-mark.ts';
 import { materialOf, refOn, saltBytes } from '../../device/proof/material.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
 import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
 import { isGuessable, isOtherKcv, type KeyRecord, keyKind, type Locator } from '../../primitives/keys/key-record.ts';
 

@@ -5,6 +5,7 @@
 
 import type { OtherObject } from '../../device/adapter.ts';
 import type { PairProof } from '../../device/proof/own-public-key.ts';
+import { hasFixedUses } from '../../device/properties/working-key.ts';
 import { sharedText } from '../../primitives/keys/compact-record.ts';
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import type { Versioned } from '../../primitives/keys/key-name.ts';
@@ -19,7 +20,6 @@ import {
   usesIn,
 } from '../../primitives/keys/key-record.ts';
 import { recogniseKey } from '../../primitives/keys/recognise-key.ts';
-import { hasFixedUses } from '../../primitives/keys/working-key.ts';
 import type { Names } from '../identity/names.ts';
 import { byRank, isAtLeast, type Moment, outranks, prevailing } from '../order/moment.ts';
 import type { KeyCause } from '../plans/causes.ts';

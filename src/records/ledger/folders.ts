@@ -2,7 +2,7 @@
  * Knows the folders of handovers and backups, and the key pairs that open them. Whoever has a copy of a folder and can
  * use the HSM can open it until the pair is deleted. Nobody can open it afterwards.
  */
-import { opensBackup, withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
+import { opensBackup, withoutBackupMark } from '../../device/names/backup-mark.ts';
 import { type Locator, labelText, locatorName } from '../../primitives/keys/key-record.ts';
 import type { PlanDevice } from '../plans/model.ts';
 

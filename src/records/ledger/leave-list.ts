@@ -4,6 +4,7 @@
  */
 
 import { basename } from 'node:path';
+import { whyNoStatement } from '../../playbook/answers/statement.ts';
 import { hexDigits } from '../../primitives/encoding/hex.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { Problems, summarise } from '../../primitives/errors/problems.ts';
@@ -16,7 +17,6 @@ import {
   type Versioned,
 } from '../../primitives/keys/key-name.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
-import { whyNoStatement } from '../../primitives/keys/statement.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import { columnOf, csvTable, resembledTitle, spacedTitle, type TableRow } from '../../primitives/storage/table.ts';

@@ -9,8 +9,9 @@ import { dirname, resolve } from 'node:path';
 import type { BoundDevice, OtherObject } from '../../device/adapter.ts';
 import { isPublicObject } from '../../device/adapter.ts';
 import type { ManifestRows } from '../../device/built-in/file-states.ts';
+import { metaTargetOf } from '../../device/names/meta-object.ts';
+import type { DecisionKind } from '../../playbook/answers/decision-kinds.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import type { DecisionKind } from '../../primitives/keys/decision-kinds.ts';
 import { fingerprintOf } from '../../primitives/keys/fingerprint.ts';
 import { formsOfKey, type Versioned } from '../../primitives/keys/key-name.ts';
 import {
@@ -21,7 +22,6 @@ import {
   locatorName,
   pairOf,
 } from '../../primitives/keys/key-record.ts';
-import { metaTargetOf } from '../../primitives/keys/meta-object.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { acceptedLosses } from '../decisions/decisions.ts';
 import { type AskedKey, type DeviceContents, Statements } from '../decisions/statements.ts';

@@ -3,7 +3,7 @@
  * Such keys have no tags of keyferry, so only these facts tell them from keys that keyferry may change.
  */
 
-import { readKmsKeyName } from '../../primitives/keys/kms-key-name.ts';
+import { readKmsKeyName } from '../../device/services/kms-key-name.ts';
 import { preparedNameIn } from '../plans/key-list.ts';
 import type { PlanItem } from '../plans/model.ts';
 import type { KeyEntry, PreparedKey } from './entry.ts';

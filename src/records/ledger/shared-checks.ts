@@ -3,7 +3,7 @@
  * checks it has left standing. So the order of two checks never depends on the clocks of their computers.
  */
 import { dirname } from 'node:path';
-import { withoutBackupMark } from '../../primitives/keys/backup-mark.ts';
+import { withoutBackupMark } from '../../device/names/backup-mark.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import type { RecordVersion } from '../journal/shared-work.ts';
 import type { CheckedFiles } from './examined-files.ts';

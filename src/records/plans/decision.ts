@@ -3,7 +3,7 @@
  * A plan keeps those of each key in the columns of its listing, so that approvers sign them, and runs follow them.
  */
 
-import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
+import { type KmsUsage, readKmsUsage } from '../../device/services/kms-usage.ts';
 import {
   DECISION_KINDS,
   type DecisionField,
@@ -12,8 +12,8 @@ import {
   decisionFieldOf,
   givesUpKey,
   KIND_NAMES,
-} from '../../primitives/keys/decision-kinds.ts';
-import { type KmsUsage, readKmsUsage } from '../../primitives/keys/kms-usage.ts';
+} from '../../playbook/answers/decision-kinds.ts';
+import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import type { Listing } from './key-list.ts';
 
 export interface Decision {

@@ -1,6 +1,6 @@
 /** Says which effects of a plan cannot be undone. It is derived from the plan, so no digest covers it. */
 
-import { FIXED_HASH, OWN_FORMAT } from '../../primitives/keys/differences.ts';
+import { FIXED_HASH, OWN_FORMAT } from '../../device/properties/differences.ts';
 import { finalEffectSentences } from './effects.ts';
 import { lostUseSentences, newKeysInWords } from './lost-uses.ts';
 import type { CountedDifference, PlanHead } from './model.ts';

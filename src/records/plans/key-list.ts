@@ -1,8 +1,9 @@
 /** A list of keys narrows a playbook to these keys, and can give them new names. */
-import type { Mistake } from '../../primitives/keys/decision-kinds.ts';
+
+import { type KmsKeyName, readKmsKeyName } from '../../device/services/kms-key-name.ts';
+import type { Mistake } from '../../playbook/answers/decision-kinds.ts';
 import type { Versioned } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, keyKind, type Locator, type NewName } from '../../primitives/keys/key-record.ts';
-import { type KmsKeyName, readKmsKeyName } from '../../primitives/keys/kms-key-name.ts';
 
 /** The part of a row that stays with the key in its plan and its report. */
 export interface Listing {

@@ -1,6 +1,7 @@
 /** Puts the uses that the new keys of a plan will lack into sentences, for screens, pages and approvers. */
+
+import type { Difference } from '../../device/properties/differences.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
-import type { Difference } from '../../primitives/keys/differences.ts';
 import { USAGE_ATTRIBUTES } from '../../primitives/keys/key-record.ts';
 import { isAbility, ruleOf } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';

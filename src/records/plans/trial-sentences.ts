@@ -1,5 +1,5 @@
 /** Says what the trials of a plan have shown. */
-import type { Obstacle, Trial } from '../../primitives/keys/trial.ts';
+import type { Obstacle, Trial } from '../../device/trial.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 
 /** For example `target does not unwrap aes-256 keys with rsa-pkcs1 (C_UnwrapKey: CKR_MECHANISM_INVALID)`. */

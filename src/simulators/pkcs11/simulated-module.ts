@@ -18,7 +18,7 @@ import type {
   TokenInfo,
 } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { NESTED_TEMPLATES } from '../../adapters/pkcs11/module/nested-template.ts';
-import { TRIAL_LABEL } from '../../primitives/keys/trial.ts';
+import { TRIAL_LABEL } from '../../device/trial.ts';
 import { seededRandom } from '../planned-faults.ts';
 import { FLAG } from './attributes.ts';
 import { CertificateThrottle } from './certificate-throttle.ts';

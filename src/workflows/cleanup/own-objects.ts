@@ -7,12 +7,12 @@
 
 import type { Mark } from '../../device/adapter.ts';
 import { allOf } from '../../device/in-parallel.ts';
+import { markText } from '../../device/names/run-mark.ts';
 import { isAlwaysDeleted, keyRemovals } from '../../plan/steps/own-keys.ts';
 import { namedSteps } from '../../plan/steps/preview-arguments.ts';
 import type { Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { carriesMark, isKeyRef, type KeyRef, locatorName } from '../../primitives/keys/key-record.ts';
-import { markText } from '../../primitives/keys/run-mark.ts';
 import { CANARY_ITEM } from '../../records/journal/entry.ts';
 import { type DeletingRun, deleteObject } from '../calls/delete-object.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';

@@ -4,10 +4,10 @@
  */
 
 import { allOf } from '../../device/in-parallel.ts';
+import { markOfRun } from '../../device/names/run-mark.ts';
 import { isDeletedAgain } from '../../plan/steps/routes.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { carriesMark, isKeyRef, type KeyRef, labelText } from '../../primitives/keys/key-record.ts';
-import { markOfRun } from '../../primitives/keys/run-mark.ts';
 import type { RunStore } from '../../records/journal/owned-run.ts';
 import type { LeftoverList } from '../calls/leftovers.ts';
 import { describeObject } from '../calls/leftovers.ts';

@@ -1,8 +1,8 @@
 /** Summarises a run when it stops, and chooses the exit code of the command. */
 
+import { NOT_USABLE_YET } from '../../device/services/generation.ts';
 import { missedCount, missedKeys, unrenewedKeys } from '../../plan/selection/missed-keys.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { NOT_USABLE_YET } from '../../primitives/keys/generation.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
 import { countOnTheirWay } from '../../records/ledger/begun-items.ts';
 import { type LastingFacts, lastingFactsOf } from '../../records/ledger/lasting-facts.ts';

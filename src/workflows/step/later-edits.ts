@@ -5,13 +5,13 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { fixesUsage } from '../../device/action-spec.ts';
+import { applicationName } from '../../device/names/application-name.ts';
 import { retiredAt } from '../../gate/assessment/recorded.ts';
 import { DAY_MS } from '../../gate/retirement/waiting-time.ts';
+import { type DecisionKind, KIND_NAMES } from '../../playbook/answers/decision-kinds.ts';
 import { readInput } from '../../playbook/inputs.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
-import { applicationName } from '../../primitives/keys/application-name.ts';
-import { type DecisionKind, KIND_NAMES } from '../../primitives/keys/decision-kinds.ts';
 import { isHmacKey } from '../../primitives/keys/hmac-hash.ts';
 import { isObjectClass, USAGE_ATTRIBUTES } from '../../primitives/keys/key-record.ts';
 import type { Decisions } from '../../records/decisions/decisions.ts';

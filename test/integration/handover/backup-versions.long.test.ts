@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { opensBackup } from '../../../src/primitives/keys/backup-mark.ts';
+import { opensBackup } from '../../../src/device/names/backup-mark.ts';
 import { FolderFixture, type SecretType } from '../../support/files/folder-fixture.ts';
 import { PlaybookFixture, withTokens } from '../../support/playbooks/playbook-fixture.ts';
 import { everyNth } from '../../support/runner/sizes.ts';

@@ -11,9 +11,9 @@ import { CKA, CKK, CKM, CKO, LUNA_CKA } from '../../../src/adapters/pkcs11/modul
 import type { Cryptoki, Handle } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { encodeTemplate } from '../../../src/adapters/pkcs11/module/nested-template.ts';
 import { KEY_ATTRIBUTES, OBJECT_ATTRIBUTES } from '../../../src/adapters/pkcs11/objects/attribute-table.ts';
+import { rowOf } from '../../../src/device/properties/property-table.ts';
 import type { CheckDocument } from '../../../src/operations/report/documents.ts';
 import { parametersOf } from '../../../src/primitives/keys/curve.ts';
-import { rowOf } from '../../../src/primitives/keys/property-table.ts';
 import { MigrationFixture, simulated } from '../../support/migration/migration-fixture.ts';
 import { INPUTS, playRows, type RowKey, rowsWithoutKey } from '../../support/migration/property-rows.ts';
 import {

@@ -3,7 +3,7 @@
  * kills the command and itself. Neither can clean up then.
  */
 import { NativeCryptoki } from '../../../dist/joined/native-cryptoki.js';
-import { TRIAL_LABEL } from '../../../dist/primitives/keys/trial.js';
+import { TRIAL_LABEL } from '../../../dist/device/trial.js';
 
 const lastCall = new URL(import.meta.url).searchParams.get('after');
 const hasTrialLabel = (template) =>

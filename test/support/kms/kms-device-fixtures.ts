@@ -12,10 +12,10 @@ import {
   randomBytes,
 } from 'node:crypto';
 import { type Comparison, KmsConnection, type Settle } from '../../../src/adapters/kms/connection.ts';
+import type { ImportParameters } from '../../../src/adapters/kms/import-parameters.ts';
 import { KmsDevice } from '../../../src/adapters/kms/open-device.ts';
 import { openTransport } from '../../../src/adapters/kms/transport.ts';
 import type { ActionCall, ActionResult, DeviceSettings, KeyDevice, OpenContext } from '../../../src/device/adapter.ts';
-import type { ImportParameters } from '../../../src/primitives/keys/import-parameters.ts';
 import { type KeyRecord, type KeyRef, type KeyType, labelHex } from '../../../src/primitives/keys/key-record.ts';
 import type { PublicKey } from '../../../src/primitives/keys/public-key.ts';
 import type { WrappedKey } from '../../../src/primitives/keys/wrapped-key.ts';

@@ -1,7 +1,7 @@
 /** Migrates keys with the properties of an adapter's table, and compares the plan, the run and the check with it. */
 import { expect } from 'vitest';
+import { type PropertyTable, rowOf } from '../../../src/device/properties/property-table.ts';
 import type { CheckDocument, MigrationDocument } from '../../../src/operations/report/documents.ts';
-import { type PropertyTable, rowOf } from '../../../src/primitives/keys/property-table.ts';
 import type { MigrationFixture } from './migration-fixture.ts';
 import type { Target } from './property-targets.ts';
 

@@ -21,7 +21,7 @@ interface Layer {
   readonly reason: string;
 }
 
-const BASE = ['order', 'keys', 'schema', 'storage', 'encoding', 'lists', 'v8', 'errors'];
+const BASE = ['answers', 'order', 'keys', 'schema', 'storage', 'encoding', 'lists', 'v8', 'errors'];
 
 const BELOW_OPERATIONS = [
   ...[
@@ -65,6 +65,10 @@ export const FOLDERS = [
 
 /** Folders inside a folder that are layers of their own. */
 const ROOMS: Readonly<Record<string, string>> = {
+  'src/playbook/answers/': 'answers',
+  'src/device/names/': 'adapter-port',
+  'src/device/properties/': 'adapter-port',
+  'src/device/services/': 'adapter-port',
   'src/device/kit/': 'kit',
   'src/device/store/': 'store',
   'src/device/built-in/': 'built-in',
@@ -189,6 +193,10 @@ const LAYERS: Readonly<Record<string, Layer>> = {
   playbook: {
     may: ['built-in', 'kit', 'adapter-port', ...BASE],
     reason: 'a playbook is checked before any device is open, from declarations alone',
+  },
+  answers: {
+    may: ['adapter-port', ...BASE],
+    reason: 'playbooks, plans and the ledger all read what people have answered, so this may know none of them',
   },
   report: {
     may: ['status', ...RECORDED],

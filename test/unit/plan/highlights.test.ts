@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { keyDifference } from '../../../src/device/properties/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../../../src/plan/forecast/highlights.ts';
-import { keyDifference } from '../../../src/primitives/keys/differences.ts';
 import { aPlanHead, aPlanItem, aRecord } from '../../support/journal/report-journal.ts';
 
 test('lost uses and locked copies are final, and no other difference gets lost', () => {

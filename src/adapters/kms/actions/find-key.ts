@@ -5,7 +5,7 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { Finding } from '../../../device/adapter.ts';
 import { block, done, note } from '../../../device/kit/action.ts';
-import { generationId, mayBeGeneration } from '../../../primitives/keys/generation.ts';
+import { generationId, mayBeGeneration } from '../../../device/services/generation.ts';
 import { type KeyRef, type Locator, labelHex, labelText, renamed } from '../../../primitives/keys/key-record.ts';
 import { object, required } from '../../../primitives/schema/shape.ts';
 import { findTarget } from '../aliases.ts';

@@ -7,7 +7,6 @@
 import { done } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { ImportParameters } from '../../../primitives/keys/import-parameters.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import {
   modulusBits,
@@ -21,6 +20,7 @@ import { object, required, withDefault } from '../../../primitives/schema/shape.
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isHmacSource } from '../hmac-keys.ts';
 import { EARLY } from '../import-call.ts';
+import { ImportParameters } from '../import-parameters.ts';
 import { type ImportableSpec, importableSpec, isPendingDeletion } from '../key-model.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
 import {

@@ -5,11 +5,11 @@
 
 import { blocks, done, note } from '../../../device/kit/action.ts';
 import { key } from '../../../device/kit/arguments.ts';
-import type { ImportParameters } from '../../../primitives/keys/import-parameters.ts';
-import { placeValues } from '../../../primitives/keys/place-values.ts';
+import { placeValues } from '../../../device/services/place-values.ts';
 import { type PublicKey, pemFromSpki } from '../../../primitives/keys/public-key.ts';
 import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
+import type { ImportParameters } from '../import-parameters.ts';
 import { describeKey } from '../locate.ts';
 import { materialIdOf } from '../materials.ts';
 import { replicaRegions, replicasOf } from '../replicas.ts';

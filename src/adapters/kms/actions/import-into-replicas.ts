@@ -5,14 +5,14 @@
 
 import { ABSENT, applied, done } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
-import { isImportParameters } from '../../../primitives/keys/import-parameters.ts';
-import { isForPlaces } from '../../../primitives/keys/place-values.ts';
+import { isForPlaces } from '../../../device/services/place-values.ts';
 import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { object, required } from '../../../primitives/schema/shape.ts';
 import { kmsAction } from '../connection.ts';
 import { refuseDisabled } from '../disabled-keys.ts';
 import { expiresOn, parseExpiry } from '../expiry.ts';
 import { checkImport, sendImport } from '../import-call.ts';
+import { isImportParameters } from '../import-parameters.ts';
 import { describeKey, inWords } from '../locate.ts';
 import { type RemoteReplica, replicasOf } from '../replicas.ts';
 import { hasImported, rotationOf } from '../rotation.ts';

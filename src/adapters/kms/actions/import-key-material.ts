@@ -9,7 +9,6 @@ import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/k
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { afterChange } from '../../../primitives/errors/keyferry-error.ts';
-import { isImportParameters } from '../../../primitives/keys/import-parameters.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { object, optional } from '../../../primitives/schema/shape.ts';
@@ -30,6 +29,7 @@ import {
   saysExpiry,
 } from '../expiry.ts';
 import { checkImport, type Import, sameMaterial, sendImport } from '../import-call.ts';
+import { isImportParameters } from '../import-parameters.ts';
 import { hasMaterial, isPendingDeletion, isReplica } from '../key-model.ts';
 import { sourceDigest } from '../key-tags.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';

@@ -6,7 +6,6 @@
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, blocks, done, note } from '../../../device/kit/action.ts';
 import { artifact, key } from '../../../device/kit/arguments.ts';
-import { isImportParameters } from '../../../primitives/keys/import-parameters.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { object } from '../../../primitives/schema/shape.ts';
@@ -14,6 +13,7 @@ import { type KmsConnection, kmsAction } from '../connection.ts';
 import { isDenied, isNamed } from '../errors.ts';
 import { expiresOn, expiryInWords, parseExpiry } from '../expiry.ts';
 import { checkImport, sendImport } from '../import-call.ts';
+import { isImportParameters } from '../import-parameters.ts';
 import { isPendingDeletion } from '../key-model.ts';
 import { describeKey, inWords } from '../locate.ts';
 import {

@@ -5,7 +5,7 @@
 import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { Finding, Forecast } from '../../../device/adapter.ts';
 import { block, blocksOnError, note } from '../../../device/kit/action.ts';
-import type { Difference } from '../../../primitives/keys/differences.ts';
+import type { Difference } from '../../../device/properties/differences.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import type { KmsConnection } from '../connection.ts';
 import { creationProblems, readCreation } from '../creation.ts';

@@ -5,7 +5,7 @@
  */
 
 import type { Described } from '../../../device/kit/successors/kinds.ts';
-import { type Difference, keyDifference, OWN_FORMAT } from '../../../primitives/keys/differences.ts';
+import { type Difference, keyDifference, OWN_FORMAT } from '../../../device/properties/differences.ts';
 import { neededUses } from '../../../primitives/keys/idle-uses.ts';
 import { type KeyRef, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
 import { hmacSpecOfSuccessor } from '../hmac-keys.ts';

@@ -10,7 +10,7 @@ import {
   keyDifference,
   unavoidableDifferences,
   whyNeverCopied,
-} from '../../../primitives/keys/differences.ts';
+} from '../../../device/properties/differences.ts';
 import {
   type KeyAttributes,
   type KeyRecord,

@@ -12,12 +12,12 @@ import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
 import { certificateFindings, certificateOutputs, certificatesInWords } from '../../../device/kit/companions.ts';
 import { EXPORT_CERTIFICATES } from '../../../device/kit/contracts.ts';
 import { creates } from '../../../device/kit/predictions.ts';
+import type { Difference } from '../../../device/properties/differences.ts';
 import {
   type Certificate,
   type Certificates,
   isCertificates,
 } from '../../../primitives/formats/certificates/certificates.ts';
-import type { Difference } from '../../../primitives/keys/differences.ts';
 import type { KeyRef, ObjectClass } from '../../../primitives/keys/key-record.ts';
 import { inWords } from '../../../primitives/keys/key-record.ts';
 import { object, required } from '../../../primitives/schema/shape.ts';

@@ -9,8 +9,8 @@ import { allOf } from '../../../device/in-parallel.ts';
 import { type Action, block, done, note } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
 import { planArguments } from '../../../device/kit/check-arguments.ts';
+import { BACKUP_MARK } from '../../../device/names/backup-mark.ts';
 import type { ErrorCode } from '../../../primitives/errors/codes.ts';
-import { BACKUP_MARK } from '../../../primitives/keys/backup-mark.ts';
 import { parametersOf } from '../../../primitives/keys/curve.ts';
 import {
   type AttributeName,

@@ -2,8 +2,9 @@
  * Accounts for every attribute that keyferry reads from a token. PKCS#11 has the same names with CKA_ before them. The
  * types of the tables demand a row for each attribute that key-facts.ts, restrictions.ts and traits.ts can read.
  */
+
+import { type Property, type PropertyRow, restrictionsBy } from '../../../device/properties/property-table.ts';
 import { isReadable, type KebabName, type KeyRecord } from '../../../primitives/keys/key-record.ts';
-import { type Property, type PropertyRow, restrictionsBy } from '../../../primitives/keys/property-table.ts';
 import type { AttributeRestriction, Restrictions } from '../../../primitives/keys/restrictions.ts';
 import type { TraitName, Traits } from '../../../primitives/keys/traits.ts';
 

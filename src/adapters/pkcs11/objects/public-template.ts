@@ -1,5 +1,5 @@
 /** Builds the template for the copy of a public key object, with the attributes that it has on its source. */
-import { traitDifference } from '../../../primitives/keys/differences.ts';
+import { traitDifference } from '../../../device/properties/differences.ts';
 import type { KeyAttributes, KeyRecord } from '../../../primitives/keys/key-record.ts';
 import type { Traits } from '../../../primitives/keys/traits.ts';
 import { CKA_OF } from '../module/attribute-codec.ts';

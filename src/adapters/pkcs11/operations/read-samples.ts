@@ -4,11 +4,11 @@
  */
 import { createCipheriv, createPublicKey, randomBytes } from 'node:crypto';
 import type { SampleRequest, SampleResult } from '../../../device/abilities.ts';
+import { TRIAL_LABEL } from '../../../device/trial.ts';
 import { GCM_IV_BYTES, GCM_TAG_BYTES } from '../../../primitives/formats/encrypted-data/data-cipher.ts';
 import { PROBE_BLOCKS } from '../../../primitives/keys/fingerprint.ts';
 import { type KeyAttributes, labelHex } from '../../../primitives/keys/key-record.ts';
 import { wrapUnderAes, wrapUnderRsa } from '../../../primitives/keys/test-key.ts';
-import { TRIAL_LABEL } from '../../../primitives/keys/trial.ts';
 import type { WrapMechanismName } from '../../../primitives/keys/wrap-mechanism.ts';
 import { pairAttributesFor, rsaKind } from '../actions/key-pair.ts';
 import { boolAttribute, sessionKeyTemplate } from '../module/attribute-codec.ts';

@@ -5,7 +5,7 @@
 
 import type { Finding } from '../../../device/adapter.ts';
 import { block, blockKind, note } from '../../../device/kit/action.ts';
-import { type Difference, keyDifference } from '../../../primitives/keys/differences.ts';
+import { type Difference, keyDifference } from '../../../device/properties/differences.ts';
 import { type Fingerprint, PROBE_MESSAGE } from '../../../primitives/keys/fingerprint.ts';
 import { idleUses } from '../../../primitives/keys/idle-uses.ts';
 import { type KeyRecord, keyKind, usesIn } from '../../../primitives/keys/key-record.ts';

@@ -5,11 +5,6 @@
 
 import { createPublicKey, randomBytes } from 'node:crypto';
 import { allOf } from '../../../device/in-parallel.ts';
-import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { parametersOf } from '../../../primitives/keys/curve.ts';
-import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
-import { type KeyAttributes, type KeyClass, labelHex } from '../../../primitives/keys/key-record.ts';
-import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../primitives/keys/test-key.ts';
 import {
   type ArrivedKey,
   isTooLongToTry,
@@ -20,7 +15,12 @@ import {
   type TrialKind,
   type TrialRequest,
   type Tried,
-} from '../../../primitives/keys/trial.ts';
+} from '../../../device/trial.ts';
+import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import { parametersOf } from '../../../primitives/keys/curve.ts';
+import type { Fingerprint } from '../../../primitives/keys/fingerprint.ts';
+import { type KeyAttributes, type KeyClass, labelHex } from '../../../primitives/keys/key-record.ts';
+import { testKey, wrapUnderAes, wrapUnderRsa } from '../../../primitives/keys/test-key.ts';
 import { FALLBACKS } from '../../../primitives/keys/wrap-mechanism.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import type { ResolvedWrap } from '../abilities.ts';

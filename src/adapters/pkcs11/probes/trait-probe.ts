@@ -2,7 +2,7 @@
  * Decides which traits of an object its copy gets on a token, and names the others. Devices refuse an attribute that
  * they do not know, or ignore it. So each trait is tested once with a session object.
  */
-import { type Difference, traitDifference, whyNeverCopied } from '../../../primitives/keys/differences.ts';
+import { type Difference, traitDifference, whyNeverCopied } from '../../../device/properties/differences.ts';
 import { TRAIT_NAMES, type Traits } from '../../../primitives/keys/traits.ts';
 import { boolAttribute, hexOf } from '../module/attribute-codec.ts';
 import { CKA } from '../module/constants.ts';

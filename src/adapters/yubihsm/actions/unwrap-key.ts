@@ -9,7 +9,7 @@ import { blocks, blocksOnError, done, note } from '../../../device/kit/action.ts
 import { artifact, attributes, key, mechanism } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
 import { allowLost, differencesWithout } from '../../../device/kit/lost-restrictions.ts';
-import { keyDifference } from '../../../primitives/keys/differences.ts';
+import { keyDifference } from '../../../device/properties/differences.ts';
 import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../primitives/schema/shape.ts';
 import { putRsaWrappedKey } from '../commands/wrapping.ts';

@@ -7,8 +7,8 @@ import type { ActionSpec } from '../../../device/action-spec.ts';
 import type { ActionResult, Finding } from '../../../device/adapter.ts';
 import { block, blockKind, done, note } from '../../../device/kit/action.ts';
 import { key, mechanism } from '../../../device/kit/arguments.ts';
+import { metaTargetOf } from '../../../device/names/meta-object.ts';
 import { type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
-import { metaTargetOf } from '../../../primitives/keys/meta-object.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { object, required, withDefault } from '../../../primitives/schema/shape.ts';
 import {

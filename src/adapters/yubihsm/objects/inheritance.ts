@@ -5,7 +5,7 @@
 import type { ActionCall, Finding } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
 import { abilityDifference, lossFindings } from '../../../device/kit/lost-restrictions.ts';
-import type { Difference } from '../../../primitives/keys/differences.ts';
+import type { Difference } from '../../../device/properties/differences.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import {
   isAbility,

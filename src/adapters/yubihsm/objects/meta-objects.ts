@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { ActionCall, Finding } from '../../../device/adapter.ts';
 import { note } from '../../../device/kit/action.ts';
+import { type MetaTarget, metaTargetOf } from '../../../device/names/meta-object.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import {
   type KeyRecord,
@@ -10,7 +11,6 @@ import {
   labelText,
   type Pkcs11Name,
 } from '../../../primitives/keys/key-record.ts';
-import { type MetaTarget, metaTargetOf } from '../../../primitives/keys/meta-object.ts';
 import { getOpaque, putOpaque } from '../commands/objects.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { capabilityMask } from '../wire/capabilities.ts';

@@ -3,8 +3,9 @@
  * capabilities, domains and names arrive as they are. The sources are "Capabilities" and the command reference in
  * Yubico's user guide for the YubiHSM 2.
  */
+
+import { type Property, type PropertyRow, restrictionsBy } from '../../../device/properties/property-table.ts';
 import type { KeyType, Usage } from '../../../primitives/keys/key-record.ts';
-import { type Property, type PropertyRow, restrictionsBy } from '../../../primitives/keys/property-table.ts';
 import type { Restrictions } from '../../../primitives/keys/restrictions.ts';
 import { isEd25519, isRsa } from '../wire/algorithms.ts';
 import { type CapabilityName, capabilityMask, capabilityNames } from '../wire/capabilities.ts';

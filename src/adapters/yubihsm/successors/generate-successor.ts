@@ -18,7 +18,7 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../device/kit/successors/kinds.ts';
-import { keyDifference } from '../../../primitives/keys/differences.ts';
+import { keyDifference } from '../../../device/properties/differences.ts';
 import { usesIn } from '../../../primitives/keys/key-record.ts';
 import { type LastingArgsOf, type ObjectShape, object } from '../../../primitives/schema/shape.ts';
 import { keyDomains } from '../actions/arguments.ts';

@@ -3,8 +3,9 @@
  * its key, and then items with a tag of one byte and a length of two. Numbers are big-endian. See `read_meta_object` in
  * https://github.com/Yubico/yubihsm-shell/blob/master/pkcs11/util_pkcs11.c
  */
+
+import type { MetaTarget } from '../../../device/names/meta-object.ts';
 import type { Pkcs11Name } from '../../../primitives/keys/key-record.ts';
-import type { MetaTarget } from '../../../primitives/keys/meta-object.ts';
 import { ByteWriter } from './bytes.ts';
 
 const VERSION = 'MDB1';

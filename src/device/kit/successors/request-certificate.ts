@@ -27,11 +27,11 @@ import {
 } from '../../../primitives/formats/certificates/omitted-parts.ts';
 import type { SignatureHash } from '../../../primitives/formats/certificates/x509-parts.ts';
 import { type KeyAttributes, type KeyRef, renamed } from '../../../primitives/keys/key-record.ts';
-import { otherRequestNames } from '../../../primitives/keys/request-names.ts';
 import type { LastingArgsOf } from '../../../primitives/schema/shape.ts';
 import { readRegularFile } from '../../../primitives/storage/read-file.ts';
 import { nameProblem } from '../../../primitives/storage/write-file.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
+import { otherRequestNames } from '../../names/request-names.ts';
 import { certificatesToReplace, oldInWords } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import {

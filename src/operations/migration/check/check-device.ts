@@ -10,6 +10,7 @@ import type { FileStates } from '../../../device/built-in/file-states.ts';
 import { fullName, ObjectsOfKeys } from '../../../device/certificate-owners.ts';
 import { allOf, inOrder, keysAtOnce, whileReadingAhead } from '../../../device/in-parallel.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
+import { metaTargetOf, UNUSED_META_OBJECT } from '../../../device/names/meta-object.ts';
 import { isNShield, kmdataWarning } from '../../../device/nshield.ts';
 import { refOn, saltBytes } from '../../../device/proof/material.ts';
 import {
@@ -34,7 +35,6 @@ import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { compactLocator, onlyCopy } from '../../../primitives/keys/compact-record.ts';
 import { FINGERPRINT_METHODS } from '../../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, shownName } from '../../../primitives/keys/key-record.ts';
-import { metaTargetOf, UNUSED_META_OBJECT } from '../../../primitives/keys/meta-object.ts';
 import { acceptedLosses } from '../../../records/decisions/decisions.ts';
 import { renameNotes } from '../../../records/identity/rename-notes.ts';
 import { contentOfKey } from '../../../records/ledger/content-seals.ts';

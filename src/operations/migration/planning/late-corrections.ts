@@ -1,9 +1,9 @@
 /** Names the edits of a migration that have come too late, because `migrate` never changes a key that has arrived. */
 
+import { applicationName } from '../../../device/names/application-name.ts';
 import { replacingStageOf } from '../../../playbook/stages.ts';
 import { keys as counted } from '../../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../../primitives/encoding/wording.ts';
-import { applicationName } from '../../../primitives/keys/application-name.ts';
 import {
   type KeyRecord,
   type Locator,

@@ -1,9 +1,9 @@
 /** Gives the keys of a step of the retirement their decisions, so that the plan and its approvers have them. */
 
 import { assess } from '../../../gate/assessment/assessed-key.ts';
+import { KIND_NAMES } from '../../../playbook/answers/decision-kinds.ts';
 import { namesAndMore } from '../../../primitives/encoding/wording.ts';
 import { keptName } from '../../../primitives/keys/compact-record.ts';
-import { KIND_NAMES } from '../../../primitives/keys/decision-kinds.ts';
 import { groupBy } from '../../../primitives/lists-by-key.ts';
 import type { KeyView } from '../../../records/ledger/entry.ts';
 import { withDecisions } from '../../../records/plans/decision.ts';

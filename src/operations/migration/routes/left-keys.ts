@@ -4,10 +4,10 @@ import { basename } from 'node:path';
 import { quantity } from '../../../primitives/encoding/quantities.ts';
 import { compareNames, namesAndMore } from '../../../primitives/encoding/wording.ts';
 import { type KeyRecord, keyKind, shownName } from '../../../primitives/keys/key-record.ts';
-import { countsAsKey } from '../../../primitives/keys/key-total.ts';
 import { addTo, groupBy } from '../../../primitives/lists-by-key.ts';
 import type { LeaveList } from '../../../records/ledger/leave-list.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
+import { countsAsKey } from '../../status/key-total.ts';
 
 /** A list can leave many thousands of keys behind, whose names would push the plan off the screen. */
 const MAX_NAMES = 200;

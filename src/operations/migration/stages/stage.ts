@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import type { FileStates } from '../../../device/built-in/file-states.ts';
+import { KeyNotes } from '../../../device/properties/key-notes.ts';
 import { differenceSentences } from '../../../plan/forecast/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../../../plan/forecast/highlights.ts';
 import type { Limits } from '../../../plan/plan-items.ts';
@@ -10,7 +11,6 @@ import { inputsOf, type Migration } from '../../../playbook/migration-file.ts';
 import type { Playbook } from '../../../playbook/model.ts';
 import { isRetiring, type StageName } from '../../../playbook/stages.ts';
 import { operatorError } from '../../../primitives/errors/or-error.ts';
-import { KeyNotes } from '../../../primitives/keys/key-notes.ts';
 import { keyKind, shownLabel, shownName } from '../../../primitives/keys/key-record.ts';
 import { groupBy } from '../../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';

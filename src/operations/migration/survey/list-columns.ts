@@ -1,11 +1,11 @@
 /** Foresees the questions of a migration, so that the list of keys has to go to the owners only once. */
 import { conventionsOf } from '../../../device/conventions.ts';
-import type { DecisionField } from '../../../primitives/keys/decision-kinds.ts';
+import type { DecisionField } from '../../../playbook/answers/decision-kinds.ts';
 import { isHashGuessed } from '../../../primitives/keys/hmac-hash.ts';
 import { neededUses } from '../../../primitives/keys/idle-uses.ts';
 import { type KeyRecord, locatorName, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
-import { countsAsKey } from '../../../primitives/keys/key-total.ts';
 import { USAGE_COLUMN } from '../../../records/plans/key-list.ts';
+import { countsAsKey } from '../../status/key-total.ts';
 import { isReplaced, type SurveyedKey } from './survey.ts';
 import { type DeviceSurvey, workingKeysOf } from './survey-device.ts';
 

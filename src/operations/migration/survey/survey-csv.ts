@@ -1,5 +1,5 @@
 /** Writes a survey as CSV, and tells such a file from the list of keys that people have made of it. */
-import { decisionFieldOf } from '../../../primitives/keys/decision-kinds.ts';
+import { decisionFieldOf } from '../../../playbook/answers/decision-kinds.ts';
 import { keyKind, labelText } from '../../../primitives/keys/key-record.ts';
 import { type CsvColumns, csvCell } from '../../report/csv.ts';
 import { columnsToFill } from './list-columns.ts';

@@ -14,6 +14,7 @@ import {
 import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
 import { canReencryptFiles, canRetireKeys } from '../../../device/migration-abilities.ts';
 import { onCode } from '../../../device/proof/material.ts';
+import { hasFixedUses, NO_WARNING } from '../../../device/properties/working-key.ts';
 import { Gate } from '../../../gate/gate.ts';
 import { followRenamedKeys } from '../../../gate/names/renamed-keys.ts';
 import { makeSurveyPlan } from '../../../plan/make-plan.ts';
@@ -38,7 +39,6 @@ import {
   shownName,
 } from '../../../primitives/keys/key-record.ts';
 import { RESTRICTION_NAMES } from '../../../primitives/keys/restrictions.ts';
-import { hasFixedUses, NO_WARNING } from '../../../primitives/keys/working-key.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { recordWorking, workingAgainNote, worksAgain } from '../../../records/ledger/working-again.ts';
 import { hasCause } from '../../../records/plans/causes.ts';

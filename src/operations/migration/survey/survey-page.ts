@@ -7,11 +7,11 @@ import type { DeviceDescription } from '../../../device/adapter.ts';
 import { keys as inWords } from '../../../primitives/encoding/quantities.ts';
 import { compareNames } from '../../../primitives/encoding/wording.ts';
 import { keyKind, shownLabel, shownName } from '../../../primitives/keys/key-record.ts';
-import { countsAsKey, uncountedText } from '../../../primitives/keys/key-total.ts';
 import { simulatedNote } from '../../report/html.ts';
 import { keyList, type ListedKey } from '../../report/key-list.ts';
 import { html } from '../../report/markup.ts';
 import { attention, facts, type KeyRow, pageLines, signatureLines } from '../../report/page.ts';
+import { countsAsKey, uncountedText } from '../../status/key-total.ts';
 import { SURVEY_ROUTES, type SurveyRoute } from './routes.ts';
 import type { SurveyedKey } from './survey.ts';
 

@@ -8,9 +8,9 @@ import { quantity } from '../../../primitives/encoding/quantities.ts';
 import { namesAndMore } from '../../../primitives/encoding/wording.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { type KeyRecord, shownLabel, shownName } from '../../../primitives/keys/key-record.ts';
-import { countsAsKey } from '../../../primitives/keys/key-total.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { type Caller, type SessionOptions, withDevicePool } from '../../caller.ts';
+import { countsAsKey } from '../../status/key-total.ts';
 import { byName } from './survey.ts';
 import { type DeviceSurvey, surveyDevice, surveyNotes } from './survey-device.ts';
 

@@ -6,13 +6,13 @@
 
 import { X509Certificate } from 'node:crypto';
 import type { AdapterSpec } from '../../../device/adapter.ts';
+import { metaTargetOf, UNUSED_META_OBJECT } from '../../../device/names/meta-object.ts';
 import { type Dossier, dossierOf } from '../../../gate/assessment/dossier.ts';
 import { openDataOf } from '../../../gate/needs/unlisted-data.ts';
 import type { ShippedName } from '../../../playbook/shipped.ts';
 import { replacingStageOf, STAGES } from '../../../playbook/stages.ts';
 import { compareNames } from '../../../primitives/encoding/wording.ts';
 import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../../primitives/keys/key-record.ts';
-import { metaTargetOf, UNUSED_META_OBJECT } from '../../../primitives/keys/meta-object.ts';
 import { hasUnknownUses } from '../../../primitives/keys/unknown-uses.ts';
 import { viewOf } from '../../../records/ledger/entry.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';

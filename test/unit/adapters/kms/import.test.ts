@@ -1,9 +1,9 @@
 import { createHmac, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { ImportParameters } from '../../../../src/adapters/kms/import-parameters.ts';
 import type { Finding } from '../../../../src/device/adapter.ts';
 import { fingerprintOf, PROBE_MESSAGE } from '../../../../src/primitives/keys/fingerprint.ts';
-import { ImportParameters } from '../../../../src/primitives/keys/import-parameters.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {
   answering,

@@ -6,8 +6,8 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { ActionResult, KeyDevice } from '../../../../src/device/adapter.ts';
+import { type PlaceValues, placeValues } from '../../../../src/device/services/place-values.ts';
 import type { KeyRef } from '../../../../src/primitives/keys/key-record.ts';
-import { type PlaceValues, placeValues } from '../../../../src/primitives/keys/place-values.ts';
 import type { PublicKey } from '../../../../src/primitives/keys/public-key.ts';
 import { caught } from '../../../support/kms/kms-device-errors.ts';
 import {

@@ -6,7 +6,7 @@
 
 import { ABSENT, done } from '../../../../device/kit/action.ts';
 import { key } from '../../../../device/kit/arguments.ts';
-import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../../primitives/keys/backup-mark.ts';
+import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../../device/names/backup-mark.ts';
 import { inWords, type Locator, USAGE_ATTRIBUTES } from '../../../../primitives/keys/key-record.ts';
 import { object } from '../../../../primitives/schema/shape.ts';
 import { bytesOf } from '../../module/attribute-codec.ts';

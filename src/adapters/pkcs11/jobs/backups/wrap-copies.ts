@@ -5,7 +5,7 @@
 
 import { done } from '../../../../device/kit/action.ts';
 import { artifact, key, mechanism } from '../../../../device/kit/arguments.ts';
-import { isForPlaces, placeValues } from '../../../../primitives/keys/place-values.ts';
+import { isForPlaces, placeValues } from '../../../../device/services/place-values.ts';
 import { isPublicKey, spkiFromPem } from '../../../../primitives/keys/public-key.ts';
 import type { WrappedKey } from '../../../../primitives/keys/wrapped-key.ts';
 import { object, required } from '../../../../primitives/schema/shape.ts';

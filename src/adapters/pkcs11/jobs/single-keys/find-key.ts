@@ -5,8 +5,8 @@
 
 import { block, done } from '../../../../device/kit/action.ts';
 import { FIND_KEY } from '../../../../device/kit/kek-contract.ts';
+import { opensBackup, withoutBackupMark } from '../../../../device/names/backup-mark.ts';
 import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
-import { opensBackup, withoutBackupMark } from '../../../../primitives/keys/backup-mark.ts';
 import { formsOfKey, formsOfName } from '../../../../primitives/keys/key-name.ts';
 import { inWords, labelHex } from '../../../../primitives/keys/key-record.ts';
 import { addTo } from '../../../../primitives/lists-by-key.ts';

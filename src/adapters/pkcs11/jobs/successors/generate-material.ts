@@ -7,7 +7,7 @@ import type { Finding } from '../../../../device/adapter.ts';
 import { block, done, note } from '../../../../device/kit/action.ts';
 import { key, label } from '../../../../device/kit/arguments.ts';
 import { CREATES_KEY } from '../../../../device/kit/create-object.ts';
-import { generationId } from '../../../../primitives/keys/generation.ts';
+import { generationId } from '../../../../device/services/generation.ts';
 import { labelHex } from '../../../../primitives/keys/key-record.ts';
 import { type LastingArgsOf, object } from '../../../../primitives/schema/shape.ts';
 import {

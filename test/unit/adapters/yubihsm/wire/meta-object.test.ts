@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { decodeMetaObject } from '../../../../../src/adapters/yubihsm/wire/meta-object.ts';
-import { applicationName } from '../../../../../src/primitives/keys/application-name.ts';
+import { applicationName } from '../../../../../src/device/names/application-name.ts';
 import { type KeyRecord, labelHex } from '../../../../../src/primitives/keys/key-record.ts';
 
 const HEAD = `${labelHex('MDB1')} 03 1a2b 05`;

@@ -2,9 +2,10 @@
  * The questions that people answer about particular keys. Each is a column of the list of keys, and a field of an entry
  * under `decisions` in a migration.
  */
-import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from './allowed-losses.ts';
-import { readHash } from './hmac-hash.ts';
-import { KMS_USAGES, readKmsUsage } from './kms-usage.ts';
+
+import { KMS_USAGES, readKmsUsage } from '../../device/services/kms-usage.ts';
+import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../primitives/keys/allowed-losses.ts';
+import { readHash } from '../../primitives/keys/hmac-hash.ts';
 import { whyNoStatement } from './statement.ts';
 
 export const DISPOSITIONS = ['move', 'replace', 'leave', 'destroy'] as const;

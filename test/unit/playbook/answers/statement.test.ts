@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { whyNoStatement } from '../../../../src/primitives/keys/statement.ts';
+import { whyNoStatement } from '../../../../src/playbook/answers/statement.ts';
 
 test.each([
   ['nothing, says NAME', 'NAME'],

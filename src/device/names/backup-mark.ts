@@ -3,7 +3,7 @@
  * mark is the end of the id. People and playbooks find the pair by its label, and the id begins with the mark of the
  * run that generated the pair, so both stay as they are.
  */
-import { type KeyRecord, type Locator, labelHex } from './key-record.ts';
+import { type KeyRecord, type Locator, labelHex } from '../../primitives/keys/key-record.ts';
 
 /** In hex. It is short, because some devices allow only 32 bytes for an id. */
 export const BACKUP_MARK = labelHex('kf-backup');

@@ -1,7 +1,7 @@
 /** The values of a trial, in which a plan sends a throw-away key from one PKCS#11 device to another. */
-import type { Fingerprint, FingerprintMethod } from './fingerprint.ts';
-import { type KeyAttributes, type KeyRecord, keyKind } from './key-record.ts';
-import type { WrappedKey } from './wrapped-key.ts';
+import type { Fingerprint, FingerprintMethod } from '../primitives/keys/fingerprint.ts';
+import { type KeyAttributes, type KeyRecord, keyKind } from '../primitives/keys/key-record.ts';
+import type { WrappedKey } from '../primitives/keys/wrapped-key.ts';
 
 /** The label of all objects of a trial, except for ephemeral AES keys. */
 export const TRIAL_LABEL = 'keyferry-trial';

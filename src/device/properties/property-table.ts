@@ -2,7 +2,7 @@
  * Each adapter has a table of all that it can read about an object. The table turns the properties of a key into the
  * `restrictions` of its record, from which plans and the gate learn what a copy lacks.
  */
-import type { RestrictionName, Restrictions } from './restrictions.ts';
+import type { RestrictionName, Restrictions } from '../../primitives/keys/restrictions.ts';
 
 export type PropertyRow =
   /** Says what the property becomes, for example a use or the name of the copy. */

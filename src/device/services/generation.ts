@@ -1,6 +1,6 @@
 /** A generation is a key that an HSM keeps as one of the materials of a rotated key in a key service. */
 import { createHash } from 'node:crypto';
-import { type Locator, locatorName } from './key-record.ts';
+import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 
 /**
  * The id depends only on the key of the service and the label of the generation. So an interrupted run finds its

@@ -1,5 +1,5 @@
 /** A key in AWS KMS has one usage, which never changes. The column `kms-usage` of a list chooses it for each key. */
-import type { KeyRecord } from './key-record.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 
 export const KMS_USAGES = ['ENCRYPT_DECRYPT', 'SIGN_VERIFY', 'GENERATE_VERIFY_MAC', 'KEY_AGREEMENT'] as const;
 export type KmsUsage = (typeof KMS_USAGES)[number];

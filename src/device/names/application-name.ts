@@ -1,5 +1,5 @@
 /** Gives a copy or a successor the name by which applications know its source key through PKCS#11. */
-import { type KeyRecord, labelText, type NewName } from './key-record.ts';
+import { type KeyRecord, labelText, type NewName } from '../../primitives/keys/key-record.ts';
 
 /** The parts in `listed` count more. Returns undefined if the new key has the name of the source key itself. */
 export function applicationName(record: KeyRecord, listed: NewName | undefined): NewName | undefined {

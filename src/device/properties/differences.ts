@@ -1,6 +1,6 @@
 /** Describes attributes that will have another value on a copy than on its source. Plans count and show them. */
-import { type KeyRecord, kebabName } from './key-record.ts';
-import { HISTORY_TRAITS, TRAIT_NAMES, type TraitName, type Traits, UNKNOWN } from './traits.ts';
+import { type KeyRecord, kebabName } from '../../primitives/keys/key-record.ts';
+import { HISTORY_TRAITS, TRAIT_NAMES, type TraitName, type Traits, UNKNOWN } from '../../primitives/keys/traits.ts';
 
 export interface Difference {
   /** `key` is a secret key or a private key. */

@@ -3,7 +3,7 @@
  * any other CKA_ID or CKA_LABEL in an opaque "meta object", whose label names its key.
  * https://github.com/Yubico/yubihsm-shell/blob/master/pkcs11/util_pkcs11.c
  */
-import { type Locator, labelText } from './key-record.ts';
+import { type Locator, labelText } from '../../primitives/keys/key-record.ts';
 
 /** The device counts the sequence itself: it is 0 for the first object with a type and id. */
 export interface MetaTarget {

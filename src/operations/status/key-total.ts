@@ -1,6 +1,6 @@
 /** Counts the keys of a device in the same way for every screen. A key pair counts once. */
-import { quantity } from '../encoding/quantities.ts';
-import type { KeyRecord } from './key-record.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
 
 type Countable = Pick<KeyRecord, 'class' | 'isLogin' | 'isCertificate' | 'isMetaObject'>;
 

@@ -2,7 +2,7 @@
  * A working key is an old key that nobody can switch off, so it works until it is destroyed. All keys of a YubiHSM are
  * such keys, and so are the PKCS#11 keys that are not modifiable, or whose device has `switch-off: false`.
  */
-import { type KeyRecord, usesIn } from './key-record.ts';
+import { type KeyRecord, usesIn } from '../../primitives/keys/key-record.ts';
 
 /** The field of `migration.yaml` that lets `retire` destroy working keys. */
 export const WITHOUT_SWITCH_OFF = 'without-switch-off';

@@ -1,6 +1,6 @@
 /** The mark of a key pair that opens a backup. */
 import { expect, test } from 'vitest';
-import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../../src/primitives/keys/backup-mark.ts';
+import { BACKUP_MARK, opensBackup, withoutBackupMark } from '../../../../src/device/names/backup-mark.ts';
 
 test('only the end of an id is the mark, which stored pairs keep for ever', () => {
   expect(opensBackup({ id: '0a6b662d6261636b7570' })).toBe(true);

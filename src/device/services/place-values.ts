@@ -2,7 +2,7 @@
  * Values for several places that get the same key, for example a wrapped key for each Region of AWS. Steps pass them on
  * as one value.
  */
-import { hasKind } from './key-record.ts';
+import { hasKind } from '../../primitives/keys/key-record.ts';
 
 export interface PlaceValues<Value> {
   readonly kind: 'place-values';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { foreignDifferences } from '../../../../src/device/properties/differences.ts';
 import { DifferenceCounter, differenceSentences } from '../../../../src/plan/forecast/differences.ts';
-import { foreignDifferences } from '../../../../src/primitives/keys/differences.ts';
 import type { KeyRecord } from '../../../../src/primitives/keys/key-record.ts';
 import { traitsFrom, traitsText } from '../../../../src/primitives/keys/traits.ts';
 
