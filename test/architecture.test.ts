@@ -136,6 +136,13 @@ describe('the architecture', () => {
     expect(others.flatMap(([path, text]) => pattern.exec(text)?.map((hit) => `${path}: ${hit}`) ?? [])).toEqual([]);
   });
 
+  test('the engine reads no decision of a migration, but asks its planner', () => {
+    const pattern = /records\/decisions\/|playbook\/answers\/|current-migration\.ts|\.choices\b|\.migrations\b/;
+    const engine = [...files].filter(([path]) => path.startsWith('src/workflows/'));
+    expect(engine.length).toBeGreaterThan(10);
+    expect(engine.filter(([, text]) => pattern.test(text)).map(([path]) => path)).toEqual([]);
+  });
+
   test('an assessment asks no device, so it cannot release a key', () => {
     const assessments = [...files].filter(([path]) => path.startsWith('src/gate/assessment/'));
     expect(assessments.length).toBeGreaterThan(5);

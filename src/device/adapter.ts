@@ -236,6 +236,8 @@ export interface InventoryQuery {
   readonly classes?: readonly KeyClass[];
   /** Lists the objects that no key takes along, instead of the keys. Devices without such objects list their keys. */
   readonly objects?: true;
+  /** The caller needs only the keys with these distinct names. A large device saves time if it lists no others. */
+  readonly only?: readonly Locator[] | undefined;
   /** Fingerprint each key with the first method that it supports. Absent: no fingerprints. */
   readonly fingerprint?: { readonly salt: Uint8Array; readonly methods: readonly FingerprintMethod[] };
   /** Prefer `decrypt-ecb` for triple-DES keys, because another device cannot encrypt with their copies. */

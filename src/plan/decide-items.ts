@@ -667,7 +667,8 @@ class EarlierItems {
 
   constructor(context: PreviewContext) {
     this.#context = context;
-    this.#places = placesOf(context.playbook, context.devices);
+    const { playbook, devices, isRunning } = context;
+    this.#places = placesOf(isRunning ? { ...playbook, prepare: [] } : playbook, devices);
   }
 
   /** Applies the rules that compare an item with the earlier ones, and adds it to them. */

@@ -10,7 +10,7 @@ import { choosesMechanisms } from '../playbook/auto-mechanism.ts';
 import type { Step } from '../playbook/model.ts';
 import { onlyCopy } from '../primitives/keys/compact-record.ts';
 import { otherHalves } from '../primitives/keys/halves.ts';
-import { type KeyRecord, locatorDigest, locatorName } from '../primitives/keys/key-record.ts';
+import { type KeyRecord, type Locator, locatorDigest, locatorName } from '../primitives/keys/key-record.ts';
 import { whyUnrecognised } from '../records/identity/rename-notes.ts';
 import { type ItemCause, NO_CAUSES, type Warning } from '../records/plans/causes.ts';
 import type { KeyList, Listing } from '../records/plans/key-list.ts';
@@ -21,6 +21,7 @@ import type { Draft } from './draft.ts';
 import { EffectCounter } from './forecast/count-effects.ts';
 import { DifferenceCounter, lostUseNote } from './forecast/differences.ts';
 import { missedHalves, publicKeyNotes, withPublicKeys } from './retirement/public-halves.ts';
+import { type ArrivedCopy, arrivedCopyIn } from './saved/arrived-copies.ts';
 import type { Pin } from './saved/pin.ts';
 import { lacksNamedKey, leftOutWarnings, unselectedWarnings } from './selection/left-out-keys.ts';
 import { keepsNames, listedKeys } from './selection/listed-keys.ts';
@@ -53,9 +54,13 @@ export interface PlannedItems extends Omit<Candidates, 'candidates'> {
   readonly ways: readonly (readonly string[])[];
 }
 
-/** The limits that a migration sets for the plan of a stage. */
+/** The limits that a migration sets for the plan of a stage, or a stored plan for its second one. */
 export interface Limits {
   readonly pin?: Pin | undefined;
+  /** The planner reads only the keys or files with the names of these stored items. */
+  readonly only?: readonly PlanItem[] | undefined;
+  /** Gets the key of each item whose work is done already. */
+  readonly onDuplicate?: ((key: string, copy: ArrivedCopy) => void) | undefined;
   /** Blocks an item that must wait for an earlier stage. */
   readonly hold?: Pin['objection'] | undefined;
   /** For the stage that stores certificates, by the paths of their files. */
@@ -82,21 +87,16 @@ export async function planItems(
   context: PreviewContext,
   onProgress: PlanProgress = () => undefined,
   list?: KeyList,
-  { pin, hold, certificates }: Limits = {},
+  limits: Limits = {},
   { onExportable, onListed }: PlanCallbacks = {},
 ): Promise<PlannedItems> {
   const { playbook, planScope } = context;
-  const { over } = playbook;
+  const { pin, hold, onDuplicate } = limits;
   let exposesPlaintext = exposesKeys(playbook, planScope);
   const stepCounts = new Map<Step, number>();
   const effects = new EffectCounter(context);
-  if (over === null)
-    return { effects, items: [], warnings: [], differences: [], stepCounts, ways: [], exposesPlaintext };
   const onFound = (count: number): void => onProgress(count, null);
-  const { candidates, ...found } =
-    over.kind === 'keys'
-      ? await keyCandidates(context, over, onFound, { list, pin, onExportable })
-      : await fileCandidates(context, over, onFound, list, certificates);
+  const { candidates, ...found } = await findCandidates(context, list, limits, { onFound, onExportable });
   onListed?.();
   const items: PlanItem[] = [];
   const ways = new Map<string, readonly string[]>();
@@ -108,6 +108,7 @@ export async function planItems(
     // The digest of any other plan covers its causes, and a saved plan must keep its digest.
     const code = context.isSurvey === true && draft.action === 'block' ? causeForSurvey(draft) : undefined;
     if (code !== undefined) Object.assign(item, { causes: [...causesOf(draft), { code }] });
+    if (draft.action === 'duplicate') onDuplicate?.(item.key, arrivedCopyIn(draft, playbook));
     const objection = pin?.objection(item) ?? hold?.(item) ?? null;
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
@@ -206,11 +207,28 @@ interface Candidates {
   readonly present?: readonly KeyRecord[];
 }
 
+interface Reading extends Pick<PlanCallbacks, 'onExportable'> {
+  readonly onFound?: (count: number) => void;
+}
+
+/** Reads the source, and gives each item its name and its orders. No step is previewed yet. */
+export async function findCandidates(
+  context: PreviewContext,
+  list: KeyList | undefined,
+  limits: Limits,
+  reading: Reading = {},
+): Promise<Candidates> {
+  const { over } = context.playbook;
+  if (over === null) return { candidates: [], warnings: [] };
+  if (over.kind === 'keys') return await keyCandidates(context, over, list, { ...limits, ...reading });
+  return await fileCandidates(context, over, list, { ...limits, ...reading });
+}
+
 async function keyCandidates(
   context: PreviewContext,
   over: OverKeys,
-  onProgress: (count: number) => void,
-  { list, pin, onExportable }: PlanCallbacks & { readonly list: KeyList | undefined; readonly pin: Pin | undefined },
+  list: KeyList | undefined,
+  { pin, only, onFound: onProgress, onExportable }: Limits & Reading,
 ): Promise<Candidates> {
   const { playbook, devices, salt } = context;
   const { inputs } = context.planScope;
@@ -222,6 +240,7 @@ async function keyCandidates(
     onProgress,
     onExportable,
     pin,
+    only: only && distinctNames(only),
     ledger: context.gate?.ledger,
   });
   const keys = withPublicKeys(read, playbook, inputs);
@@ -229,7 +248,8 @@ async function keyCandidates(
   const present = keys.map(({ record }) => record);
   const ledger = over.isObjects ? undefined : context.gate?.ledger;
   const old = devices.get(over.from);
-  if (ledger !== undefined && old !== undefined && salt !== null) {
+  // Only a whole inventory shows that a name has vanished.
+  if (ledger !== undefined && old !== undefined && salt !== null && only === undefined) {
     const others = [...devices.values()].filter(({ description }) => description.serial !== old.description.serial);
     // The list of a stage comes from a survey or a check, which has looked at the other devices already.
     const chosen = list !== undefined && 'found' in list ? [] : keys.flatMap((key) => (key.isChosen ? key.record : []));
@@ -242,9 +262,10 @@ async function keyCandidates(
   const nameOf = namesOnTarget(context);
   const otherHalfOf = halvesFor(context, present);
   const missed = missedHalves(wanted, playbook);
-  const sourceOf = (record: KeyRecord): PlanItem['source'] => {
+  const sourceOf = (record: KeyRecord, key: string): PlanItem['source'] => {
     const listing = listingOf(record);
-    const otherHalf = otherHalfOf?.(record.locator);
+    const promised = pin?.promisedKey({ key });
+    const otherHalf = only === undefined ? otherHalfOf?.(record.locator) : promised?.otherHalf;
     const newName = nameOf(record, listing?.newName, otherHalf);
     // V8 gives an empty object room for four fields, so the mechanism can be added later without more memory.
     const source = Object.assign(
@@ -254,6 +275,8 @@ async function keyCandidates(
       newName !== listing?.newName && { newName },
     );
     const missedPublicKeys = missed.get(record.locator)?.map(({ locator: { id, label } }) => ({ id, label }));
+    const { mechanism, preparedKey, recordedKey } = promised ?? {};
+    Object.assign(source, mechanism && { mechanism }, preparedKey && { preparedKey }, recordedKey && { recordedKey });
     return Object.assign(source, otherHalf && { otherHalf }, missedPublicKeys && { missedPublicKeys });
   };
   // Only the backup of a YubiHSM can wrap an object that is no key, and it names its mechanism.
@@ -261,19 +284,20 @@ async function keyCandidates(
   const doubtAbout = ({ locator }: KeyRecord) => (ledger && whyUnrecognised(ledger, locator)) ?? undefined;
   const candidates = wanted
     .filter(({ isChosen }) => isChosen)
-    .map(
-      ({ record, isAmbiguous, isUnclear }): Candidate => ({
-        key: itemKey(locatorDigest(record.locator)),
+    .map(({ record, isAmbiguous, isUnclear }): Candidate => {
+      const key = itemKey(locatorDigest(record.locator));
+      return {
+        key,
         label: record.label,
-        source: sourceOf(record),
+        source: sourceOf(record, key),
         // An object of an unknown type is usually no key, so the steps may skip it.
         problem: isAmbiguous
           ? AMBIGUOUS
           : (isUnclear && record.type !== 'other' && record.reason) || doubtAbout(record),
         ...(skipsCertificates && record.isCertificate && { skip: 'is a certificate, and no key' }),
         ...(skipsCertificates && metaTargetOf(record.locator) && { skip: 'is a meta object with a name, and no key' }),
-      }),
-    );
+      };
+    });
   // The keys are sorted, so those with the same name are neighbours.
   const names = keys.filter(
     ({ record }, at) => record.class !== 'public' && !record.isLogin && !isNamesake(keys[at - 1]?.record, record),
@@ -311,6 +335,11 @@ async function keyCandidates(
   };
 }
 
+function distinctNames(items: readonly PlanItem[]): readonly Locator[] {
+  const locators = items.flatMap(({ source }) => (source.kind === 'key' ? source.record.locator : []));
+  return [...new Map(locators.map((locator) => [locatorName(locator), locator])).values()];
+}
+
 /** A successor takes the label of the old public key, and a retirement judges a public key by its private key. */
 function halvesFor(
   { playbook, devices }: PreviewContext,
@@ -324,11 +353,15 @@ function halvesFor(
 async function fileCandidates(
   context: PreviewContext,
   over: OverFiles,
-  onProgress: (count: number) => void,
   list: KeyList | undefined,
-  certificates: Limits['certificates'],
+  { certificates, only, onFound: onProgress }: Limits & Reading,
 ): Promise<Candidates> {
-  const { source, files } = await itemFiles(over, context.planScope, { onProgress, fileStates: context.fileStates });
+  const { source, files: all } = await itemFiles(over, context.planScope, {
+    onProgress,
+    fileStates: context.fileStates,
+  });
+  const paths = only && new Set(only.map((item) => item.source.kind === 'file' && item.source.path));
+  const files = paths === undefined ? all : all.filter(({ path }) => paths.has(path));
   const none = over.isManifest ? `${source} lists no file` : `no file matches ${source}`;
   const itemKey = itemKeys();
   const skipped: (Skip | undefined)[] = [];

@@ -52,6 +52,11 @@ export interface MakePlanOptions {
   readonly expectsMoves?: boolean;
   /** True if the plan only finds the routes of the keys for a migration. */
   readonly isSurvey?: boolean;
+  /** True if the stored plan of the pin has tried the routes. */
+  readonly skipsTrials?: boolean | undefined;
+  /** True if the run of the pin is under way, so that the devices have the objects of its block `prepare`. */
+  readonly isRunning?: boolean;
+  readonly onDuplicate?: Limits['onDuplicate'];
   readonly now?: () => Date;
   /** Default: 16 random bytes. */
   readonly salt?: Uint8Array;

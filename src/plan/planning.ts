@@ -40,7 +40,8 @@ export async function beginPlanning(options: MakePlanOptions): Promise<Planning>
   const linesOf: Planning['linesOf'] = (steps) => steps.map((step) => stepLine(step, devices, playbook, inputs));
   const general = previewContext({
     work: workSteps({ each: linesOf(playbook.each) }, playbook.each),
-    trials,
+    trials: options.skipsTrials ? undefined : trials,
+    isRunning: options.isRunning,
     playbook,
     devices,
     salt: options.fingerprint ? salt : null,

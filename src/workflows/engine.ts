@@ -1,35 +1,31 @@
 /** The entry to the engine: starts a run, or continues one. */
 
-import { type ArrivedCopy, checkPlanDevices, withRestoredSerials } from '../plan/saved/compare-inventory.ts';
+import type { Objections } from '../plan/saved/plan-again.ts';
+import { checkPlanDevices, withRestoredSerials } from '../plan/saved/plan-devices.ts';
 import { KeyferryError } from '../primitives/errors/keyferry-error.ts';
 import type { RunEnding } from '../records/journal/entry.ts';
 import type { Journal } from '../records/journal/journal.ts';
 import type { OwnedRun } from '../records/journal/owned-run.ts';
-import { storedReason } from '../records/plans/causes.ts';
 import type { Plan, PlanHead } from '../records/plans/model.ts';
 import { devicesToUndo } from '../records/plans/work.ts';
 import { removeLateObjects } from './cleanup/late-calls.ts';
 import { planRollback, recordRollback } from './cleanup/rollback.ts';
 import type { RollbackItem } from './cleanup/rollback-judgement.ts';
+import { entryOf } from './run/dropped-items.ts';
 import { type LastPhase, lastPhase } from './run/last-phase.ts';
 import { ENDING_EVENTS } from './run/run.machine.ts';
 import { RunContext } from './run/run-context.ts';
 import type { RunHandle, RunObserver, RunOptions, RunResult } from './run/run-interface.ts';
 import { RunOwner } from './run/run-owner.ts';
 
-export type { Progress, RunHandle, RunObserver, RunResult } from './run/run-interface.ts';
+export type { Planner, PlanRequest, Progress, RunHandle, RunObserver, RunResult } from './run/run-interface.ts';
 
 export interface StartOptions extends RunOptions {
   /** The id of the run. Default: a new one. */
   readonly run?: string;
   readonly plan: Plan;
-  /** Maps plan indexes to the reason why the key is no longer as planned. These items fail. */
-  readonly stale?: ReadonlyMap<number, string>;
-  /**
-   * Maps the plan indexes of keys that have arrived with an earlier run, and whose source keys have changed since, to
-   * their copies. These items are skipped.
-   */
-  readonly finished?: ReadonlyMap<number, ArrivedCopy>;
+  /** The items of a plan file that do not run. */
+  readonly objections?: Objections | undefined;
 }
 
 export interface ResumeOptions extends RunOptions {
@@ -59,17 +55,8 @@ export async function startRun(options: StartOptions): Promise<RunHandle> {
     head: { kind: 'run', run: options.run ?? options.store.newRunId(), plan: head, version: options.version },
     items: options.plan.items,
   });
-  // Items whose keys have changed are recorded as failed before any other work begins, because a later process knows
-  // only what the journal says.
-  for (const [item, reason] of options.stale ?? []) {
-    const error = new KeyferryError('key-stale', reason).toRecord();
-    owned.journal.note({ kind: 'item', item, state: 'failed', reason, target: null, verification: null, error });
-  }
-  const reason = storedReason('already-there', 'the target has the planned key');
-  for (const [item, { key, isReplaced }] of options.finished ?? []) {
-    const target = key === null ? null : { ...key, ...(isReplaced ? { isReplaced } : {}) };
-    owned.journal.note({ kind: 'item', item, state: 'skipped', reason, target, verification: null, error: null });
-  }
+  // These items end before any other work begins, because a later process knows only what the journal says.
+  for (const [item, objection] of options.objections ?? []) owned.journal.note(entryOf(item, objection, head));
   return begin(new RunContext(options, owned, { generation: 1, isResumed: false }), null);
 }
 

@@ -54,8 +54,8 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
         'days = 0;',
       ),
       atStartOf(
-        'workflows/step/later-edits.js',
-        'function whyTooEarly({ plan, playbook, clock }, choices, since)',
+        'operations/runs/edited-migration.js',
+        'function whyTooEarly({ plan, playbook }, choices, since)',
         'return null;',
       ),
     ],
@@ -93,8 +93,8 @@ export const DESTRUCTIONS: readonly PlantedFault[] = [
     name: 'a signed run destroys a key that has entered the list leave since',
     replacements: [
       atStartOf(
-        'gate/retirement/withdrawn.js',
-        'function whyWithdrawn(ledger, { migration, key, listing, signed })',
+        'operations/runs/edited-migration.js',
+        'function whyNotRetired(stage, source, { migration, ledger })',
         'return null;',
       ),
     ],

@@ -19,7 +19,7 @@ const items = (names: readonly string[]): PlanItem[] =>
 async function moved(names: readonly string[], fails: (index: number) => boolean = () => false): Promise<string[]> {
   const journal = await createJournal({ dir: folderOfTest(), run: A_RUN, head: aHead(), items: items(names) });
   const log: string[] = [];
-  const moveItem: MoveItem = async (item, onAnswered) => {
+  const moveItem: MoveItem = async (item, _objection, onAnswered) => {
     log.push(`+${item.index}`);
     await new Promise((resolve) => setTimeout(resolve, 5 + (item.index % 3) * 5));
     onAnswered();
@@ -37,6 +37,7 @@ async function moved(names: readonly string[], fails: (index: number) => boolean
     stop: new StopSwitch(),
     waits: new ItemWaits({ clock: systemClock(), stop: new StopSwitch() }),
     createdKeys: { tellDevices: async () => undefined },
+    secondPlan: { objectionTo: async () => null },
     owned: {},
   } as unknown as RunContext;
   await new Mover(run, moveItem, () => undefined).move();

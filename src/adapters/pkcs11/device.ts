@@ -31,7 +31,7 @@ import type {
   OtherObject,
   Reconciliation,
 } from '../../device/adapter.ts';
-import { inParallel } from '../../device/in-parallel.ts';
+import { allOf, inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice, saltOf } from '../../device/kit/acting-device.ts';
 import { type Arguments, ambiguous, type Source } from '../../device/kit/action.ts';
 import { asObject } from '../../device/kit/arguments.ts';
@@ -62,8 +62,8 @@ import { damageInTheWay, forgetDamagedObjects, listDamagedObjects } from './obje
 import { repeatedKeys } from './objects/duplicates.ts';
 import type { KeyFacts } from './objects/key-facts.ts';
 import { recordOf } from './objects/key-record.ts';
-import { locate } from './objects/locate.ts';
-import { type ObjectName, parseName, put } from './objects/object-index.ts';
+import { findByName, locate } from './objects/locate.ts';
+import { nameOf, type ObjectName, parseName, put } from './objects/object-index.ts';
 import { locateObject, loneObjects, recordOfObject } from './objects/object-store.ts';
 import { allOtherObjects, searchOtherObjects } from './objects/other-objects.ts';
 import { publicObjectsOf, spkiOf } from './objects/public-half.ts';
@@ -208,6 +208,14 @@ export class Pkcs11Device
       yield await token.guard('reading', 'list the objects', () => loneObjects(token, salt));
       return;
     }
+    const { only } = query;
+    if (only !== undefined) {
+      for (let start = 0; start < only.length; start += BATCH) {
+        const names = only.slice(start, start + BATCH);
+        yield await token.guard('reading', 'list the keys', () => this.#namedKeys(names, query));
+      }
+      return;
+    }
     const build = token.index.begin();
     const classes = query.classes ?? KEY_CLASSES;
     // A later question of a shared reading may need the check value, and would then read each key again.
@@ -238,6 +246,19 @@ export class Pkcs11Device
       if (isWhole) token.index.finish(build);
       else token.index.abandon(build);
     }
+  }
+
+  async #namedKeys(names: readonly Locator[], query: InventoryQuery): Promise<readonly KeyRecord[]> {
+    const token = this.#token;
+    await token.ensureIndexed();
+    const factsOf = async ({ class: keyClass }: Locator, handles: readonly Handle[]): Promise<KeyFacts[]> =>
+      (await allOf(handles.map((handle) => token.factsIfThere(handle, keyClass)))).flatMap((facts) => facts ?? []);
+    const records = await inParallel(names, token.parallel, async (name) => {
+      const indexed = await factsOf(name, token.index.handles(nameOf(name)));
+      const found = indexed.length > 0 ? indexed : await factsOf(name, await findByName(token, name));
+      return await allOf(found.map((facts) => this.#record(facts, query)));
+    });
+    return records.flat();
   }
 
   async #record(facts: KeyFacts, query: InventoryQuery): Promise<KeyRecord> {

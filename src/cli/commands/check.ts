@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { checkWithFilter } from '../../operations/migration/check/filtered-check.ts';
+import { verdictOf } from '../../operations/migration/verdict.ts';
 import { usualMigration } from '../../operations/project/find-project.ts';
 import { recordMigration } from '../../operations/project/read-migration.ts';
 import type { FilteredView } from '../../operations/status/filtered-view.ts';
@@ -53,7 +54,7 @@ export async function check(
     const standing = view === undefined ? await findStanding(options) : followed && view.standing(followed);
     await showStanding(screen, standing, options);
   }
-  return canGo ? 0 : 5;
+  return verdictOf({ canGo }).exitCode;
 }
 
 interface Subject {

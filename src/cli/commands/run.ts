@@ -8,7 +8,7 @@ import { pinnedPlaybook } from '../../operations/runs/bound-playbook.ts';
 import { withReadyRun } from '../../operations/runs/ready-run.ts';
 import { type ReadyRun, start } from '../../operations/runs/start-run.ts';
 import type { RunRecord } from '../../operations/status/run-record.ts';
-import { remainingPlan } from '../../plan/saved/compare-inventory.ts';
+import { remainingPlan } from '../../plan/saved/plan-again.ts';
 import { isPlanFile } from '../../plan/saved/plan-file.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
@@ -58,20 +58,22 @@ export async function run(shell: Shell, name: string, options: CommonOptions & R
 
 /** Shows the plan, asks for confirmation and starts the run. */
 async function shownRun(shell: Shell, ready: ReadyRun, options: CommonOptions & RunOptions): Promise<Outcome> {
-  const { plan } = ready;
+  const { plan, objections = new Map(), appeared = [] } = ready;
+  const arrived = [...objections.values()].filter((objection) => 'copy' in objection).length;
+  const dropped = objections.size - arrived;
   const screen = createScreen(shell.io);
   if (!options.json || options.dryRun)
-    await printPlan(screen, options.json ? plan : remainingPlan(plan, ready), options);
+    await printPlan(screen, options.json ? plan : remainingPlan(plan, objections), options);
   if (!options.json) {
-    if (ready.stale.size > 0)
+    if (dropped > 0)
       await screen.note(
-        `${ready.stale.size} planned ${nounOf(plan.head)}s have changed or disappeared; they will fail, and the others will ${verbsOf(plan.head).will}.`,
+        `${dropped} planned ${nounOf(plan.head)}s have changed or disappeared; they will fail, and the others will ${verbsOf(plan.head).will}.`,
       );
-    if (ready.arrived.size > 0)
+    if (arrived > 0)
       await screen.note(
-        `${ready.arrived.size} of the ${plan.head.summary.move} keys ${workOf(plan.head).kind === 'move' ? 'are already on the target' : 'were done before'}.`,
+        `${arrived} of the ${plan.head.summary.move} keys ${workOf(plan.head).kind === 'move' ? 'are already on the target' : 'were done before'}.`,
       );
-    for (const label of ready.appeared)
+    for (const label of appeared)
       await screen.note(`New since the plan, so not ${verbsOf(plan.head).not}: ${escapeControls(label)}`);
   }
   const unfinished = await showUnfinishedRuns(shell, plan, options);
@@ -83,7 +85,7 @@ async function shownRun(shell: Shell, ready: ReadyRun, options: CommonOptions & 
     const offer = `Resume run ${record.run} instead of starting a new one?`;
     if (await agrees(shell.io, offer, isHarmless(record.plan))) return record;
   }
-  const asked = `${onlyHereText(plan.head)} ${question(plan.head, ready.stale.size + ready.arrived.size)}`.trim();
+  const asked = `${onlyHereText(plan.head)} ${question(plan.head, objections.size)}`.trim();
   const ask = () => confirm(shell.io, asked, { isEnterYes: isHarmless(plan.head) });
   const steps = { confirm: options.yes ? undefined : ask, follow: following(shell, options) };
   return (await start(ready, options, steps)).exitCode;

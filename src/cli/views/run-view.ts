@@ -45,7 +45,8 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
   // After a second Ctrl-C, the run is still in the middle of a phase.
   const isCutOff = result.error?.code === 'interrupted' && state !== 'paused';
   const missed = state === 'done' ? missedCount(plan, skippedBy) : 0;
-  const isIncomplete = missed > 0 || (['done', 'rolled-back'].includes(state) && lacksManifest(result));
+  const isIncomplete =
+    missed + (result.dropped ?? 0) > 0 || (['done', 'rolled-back'].includes(state) && lacksManifest(result));
   const keepsAll = state === 'rolled-back' && !counts.rolledBack && counts.migrated > 0;
   const phase = keepsAll ? 'Partly rolled back' : phaseWords(state);
   const text = isCutOff ? 'Interrupted' : isIncomplete ? 'Incomplete' : phase;
@@ -65,6 +66,7 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
     ...(idle === null ? [] : [idle]),
     ...missedLines(result, missed, styles),
     ...missedLines({ plan, missed: result.unrenewed?.first ?? [] }, result.unrenewed?.count ?? 0, styles),
+    ...droppedLines(result).map((line) => styles.yellow(line)),
     ...unusableLines(result).map((line) => styles.yellow(line)),
     ...leftoverLines(result.leftovers, plan, styles),
     ...(lacksManifest(result) ? manifestAdvice(result).map((line) => styles.red(line)) : []),
@@ -76,6 +78,11 @@ const ON_THEIR_WAY =
 
 const NAMED_UNUSABLE = 5;
 const NAMED_LASTING = 3;
+
+function droppedLines({ dropped = 0, plan }: RunResult): string[] {
+  if (dropped === 0) return [];
+  return [`The plan was no longer true for ${quantity(dropped, nounOf(plan))}, which only a new plan can take up.`];
+}
 
 function unusableLines({ unusable = [] }: RunResult): string[] {
   if (unusable.length === 0) return [];

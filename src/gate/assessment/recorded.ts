@@ -7,6 +7,9 @@ import type { Ledger } from '../../records/ledger/ledger.ts';
 import { hasRemovedStatement, outOfService } from '../../records/ledger/out-of-service.ts';
 import type { CheckResult } from '../../records/ledger/records.ts';
 import { stepsOfPublicKeys, switchingRuns } from '../../records/ledger/way-back.ts';
+import { decidedIn } from '../../records/plans/decision.ts';
+import type { Listing } from '../../records/plans/key-list.ts';
+import { discardOf } from './dossier.ts';
 
 type Key = Parameters<Ledger['find']>[0];
 
@@ -109,4 +112,17 @@ export function holdersOfImports(ledger: Ledger, serial: string): Set<string> {
       if (kind === 'copy' && state === 'holds') serials.add(locator.serial);
   }
   return serials;
+}
+
+/** Says why a key is no longer to be retired, if the records know of a decision that its plan has not seen. */
+export function whyOtherFate(
+  ledger: Ledger,
+  key: Pick<KeyRecord, 'locator' | 'kcv'>,
+  planned: Listing | undefined,
+): string | null {
+  const entry = ledger.find(key);
+  if (entry?.decision !== undefined) return `it is left behind by ${entry.decision.by}: ${entry.decision.reason}`;
+  const isDiscarded = planned !== undefined && decidedIn(planned, 'disposition') === 'destroy';
+  if (!isDiscarded || discardOf(ledger, entry) !== undefined) return null;
+  return 'the decision to destroy it has changed since this run was planned';
 }

@@ -197,9 +197,9 @@ async function check(command: Command, draft: MigrationDraft): Promise<Ending> {
   const remaining = new RemainingWork(work, checked.objects, { ...found, planned, stageTasks, given: options, runs });
   const report = { ...checked.report, notes: [...checked.report.notes, ...found.notes, ...needless] };
   const parts = { ...partsOf(draft), cutOverKeys: cutOverKeys || undefined };
-  // The check only asks whether data stays readable. Blocked work, such as a wrong row, may still need the old device.
-  if (report.canGo && saved === undefined && planned.isBlocked) return endingOf(command, parts, [blockedTask()]);
   const ending = endingOf(command, { ...parts, check: report });
+  // If the check needs nothing, only the blocks are left to solve.
+  if (report.canGo && planned.isBlocked) return { ...ending, tasksIn: () => [blockedTask()] };
   return { ...ending, tasksIn: remaining.tasksIn.bind(remaining), forgottenCutOvers: planned.forgottenCutOvers };
 }
 

@@ -3,12 +3,12 @@
 import { relative } from 'node:path';
 import type { DeviceSettings } from '../../device/adapter.ts';
 import { listedName, readDecisions } from '../../plan/selection/listed-keys.ts';
-import { isStatementKind, KIND_NAMES } from '../../playbook/answers/decision-kinds.ts';
+import { PLANNED_KINDS } from '../../playbook/answers/decision-kinds.ts';
 import { expected, readInput } from '../../playbook/inputs.ts';
 import { requireKnownWords } from '../../playbook/known-words.ts';
 import { readMigration, refuseTrustInput } from '../../playbook/migration-file.ts';
 import { type ROUTES, routesBetween } from '../../playbook/shipped.ts';
-import { isConverting, OWN_INPUTS, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
+import { OWN_INPUTS, STAGE_NAMES, STAGES, type StageName } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { allowedChanges, CHANGE_NAMES, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
@@ -29,13 +29,12 @@ import type { Caller } from '../caller.ts';
 import { namedDevice } from '../devices/open-devices.ts';
 import { runsIn } from '../project/find-run.ts';
 import { readDevices } from '../project/read-devices.ts';
-import { recordMigration } from '../project/read-migration.ts';
+import { recordMigration, watchFiles } from '../project/read-migration.ts';
 import { recordOf, withRecord } from '../project/read-run.ts';
 import { continueRun } from '../runs/continue-run.ts';
 import { wholeListOf } from '../runs/ready-run.ts';
 import type { Follow } from '../runs/start-run.ts';
 import { isOver } from '../status/run-record.ts';
-import { hasCorrectedRows, hasTouchedFiles } from './stages/outdated-run.ts';
 import { playbookOf } from './stages/playbook-changes.ts';
 import { givenInputs } from './stages/stage.ts';
 import type { MigrationOptions, Work } from './work.ts';
@@ -64,8 +63,11 @@ export interface OpenMigration extends Work {
 
 /** Reads and checks all files of the migration, records where it is, and opens no device. */
 export async function openMigration(caller: Caller, asked: MigrationOptions, follow: Follow): Promise<OpenMigration> {
-  const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input };
-  const migration = readMigration(options.migration);
+  const isFileEdited = watchFiles([asked.migration]);
+  const migration = readMigration(asked.migration);
+  const isListEdited = watchFiles([migration.keys, migration.leave, migration.data, migration.deks]);
+  const hasEdits = (): boolean => isFileEdited() || isListEdited();
+  const options = { ...asked, migrationFile: asked.migration, migrationInputs: asked.input, hasEdits };
   if (Object.keys(options.device).length > 0)
     throw new KeyferryError('usage', `${options.migration} names the devices, so leave out --device.`);
   refuseTrustInput(options.input, options.migration);
@@ -183,9 +185,6 @@ export function chosenKeys(keys: readonly Locator[], listed: ReadonlyMap<string,
   return { found: new Map(keys.map((key) => [keptName(key), listingOf(key, listed)])) };
 }
 
-/** Statements change nothing that a stage of `migrate` does. */
-const PLANNED_KINDS = KIND_NAMES.filter((kind) => !isStatementKind(kind));
-
 /** Like `chosenKeys`. Each key also gets the decisions that the file of the migration has about it. */
 export function decidedKeys(
   { decisions }: OpenMigration,
@@ -240,16 +239,8 @@ export async function resumeOwnRuns(
       await caller.notice(`Run ${run} (${record.plan.playbook}) is unfinished. ${next}`);
       continue;
     }
-    const manifest = stage === 'deks' ? migration.deks : migration.data;
-    const isOutdated =
-      isConverting(stage) &&
-      ((await hasTouchedFiles(options.home, run)) || (await hasCorrectedRows(options.home, run, manifest)));
-    if (isOutdated)
-      await caller.notice(
-        `Files of run ${run} (${record.plan.playbook}) have been written since its plan, or their rows have changed. The run is cancelled and keeps its results, and the other files are planned again.`,
-      );
-    else await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
-    const how = { run, mode: isOutdated ? 'cancel' : 'resume', concurrency: options.concurrency ?? null } as const;
+    await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
+    const how = { run, mode: 'resume', concurrency: options.concurrency ?? null } as const;
     const migrationInputs = stage === 'retire-3' ? await withWaitingTime(work, record.plan) : options.input;
     const result = await continueRun(
       caller,
@@ -259,8 +250,7 @@ export async function resumeOwnRuns(
     ).catch((error: unknown) => {
       throw withWayToFormerNames(error, run);
     });
-    const isClosed = isOutdated && isOver(result.state) && result.leftovers.length + result.counts.needsAttention === 0;
-    if (!isClosed) results.push(result);
+    results.push(result);
     if (!isOver(result.state)) break;
   }
   return results;

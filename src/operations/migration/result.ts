@@ -18,11 +18,12 @@ import { type FollowedMigration, findMigration, follow } from '../status/followe
 import type { Progress } from '../status/next-command.ts';
 import type { Context } from '../status/object-needs.ts';
 import { withRemedies } from '../status/remedies.ts';
-import { isOver, waitsForApprovers } from '../status/run-record.ts';
+import { waitsForApprovers } from '../status/run-record.ts';
 import { nextArguments, type Standing, standingOf } from '../status/standing.ts';
 import { wordsOf } from '../status/task-words.ts';
 import { mergeTasks, type Task } from '../status/tasks.ts';
 import type { OpenMigration } from './progress.ts';
+import { verdictOf } from './verdict.ts';
 
 export interface MigrationResult {
   readonly document: MigrationDocument;
@@ -121,11 +122,15 @@ function unlistedIn(tasks: readonly Task[], migration: FollowedMigration): Migra
 
 const stoppedRun = ({ runs = [] }: Parts): RunResult | undefined => runs.findLast(({ exitCode }) => exitCode !== 0);
 
-/** True if the only fault of a finished run is that keys or files have failed, and if those have arrived since. */
+/**
+ * True if the only fault of a finished run is that items have failed and have arrived since, or were dropped. The new
+ * plan of the command has taken up the dropped ones.
+ */
 function isMadeGood(result: RunResult, ledger: Ledger): boolean {
-  const { run, state, exitCode, plan, leftovers, counts } = result;
+  const { run, state, exitCode, plan, leftovers, counts, dropped = 0 } = result;
   const hasOnlyFailedKeys = exitCode === 1 && state === 'done' && leftovers.length + counts.needsAttention === 0;
-  if (!hasOnlyFailedKeys || counts.failed === 0) return false;
+  if (!hasOnlyFailedKeys) return false;
+  if (counts.failed === 0) return dropped > 0;
   if (isConverting(stageOf(plan)) || stageOf(plan) === 'cut-over')
     return ![...ledger.files.states].some((file) => file.run === run && file.state === 'failed');
   if (!['move', 'replace'].includes(workOf(plan).kind)) return false;
@@ -154,7 +159,9 @@ function documentOf(
 ): Pick<MigrationResult, 'document' | 'exitCode'> {
   const { stages = [], runs = [], check = null, isInterrupted, ...rest } = parts;
   const stopped = stoppedRun({ runs: counting });
-  const [state, exitCode] = stateOf({ stages, runs: counting, isInterrupted }, waitingFor, options.dryRun);
+  const failed = stopped === undefined || isSigning(stopped) ? undefined : stopped;
+  const work = { stages, stopped: failed, waitingFor, isInterrupted, isPlan: options.dryRun };
+  const { canGo, state, exitCode } = verdictOf(check, work);
   const document = {
     migration: migration.migration,
     from: from.name,
@@ -168,24 +175,8 @@ function documentOf(
     ...(publicKeyFiles.length > 0 && { publicKeyFiles }),
     ...rest,
     waitingFor,
-    check,
-    error: stopped === undefined || isSigning(stopped) ? undefined : stopped.error?.toRecord(),
+    check: check?.canGo && !canGo ? null : check,
+    error: failed?.error?.toRecord(),
   };
   return { document, exitCode };
-}
-
-/** The first of these decides: an interruption, a failed or paused run, blocked keys, and work for people. */
-function stateOf(
-  parts: Parts,
-  waitingFor: readonly Wait[],
-  isPlan: boolean,
-): readonly [state: MigrationDocument['state'], exitCode: number] {
-  if (parts.isInterrupted) return ['paused', 130];
-  const stopped = stoppedRun(parts);
-  if (stopped !== undefined && !isSigning(stopped))
-    return [isOver(stopped.state) ? 'failed' : 'paused', stopped.exitCode];
-  const isBlocked = parts.stages?.some(({ isLater, blocks, summary }) => !isLater && blocks.length + summary.block > 0);
-  if (isBlocked && !waitingFor.some(({ what }) => what === 'signatures')) return ['blocked', 3];
-  if (isPlan) return ['planned', 0];
-  return waitingFor.length > 0 ? ['waiting', 4] : ['done', 0];
 }

@@ -12,6 +12,8 @@ export interface MigrationOptions extends SessionOptions {
   readonly plan?: string | undefined;
   /** Comes from the head of that file. */
   readonly awaitsCertificates?: boolean | undefined;
+  /** See `PlannerOptions`. */
+  readonly hasEdits?: () => boolean;
   readonly dryRun: boolean;
   readonly concurrency?: number | undefined;
   /** True if the document of each stage lists every item. */

@@ -1,4 +1,6 @@
 /** Compares the decisions of a migration with the objects of its old device, before any of them counts. */
+import { randomBytes } from 'node:crypto';
+import type { BoundDevice } from '../../device/adapter.ts';
 import { hasVoidTrust, wasStatedUnused } from '../../gate/assessment/recorded.ts';
 import { isStatementKind } from '../../playbook/answers/decision-kinds.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
@@ -51,19 +53,35 @@ export async function requireDecisions(
   });
 }
 
-/** Names the entries and rows that fit no known object. Returns null if there are none. */
-export async function unknownNames(
+/**
+ * For a run that has waited. People may decide to keep a key meanwhile. If they mistype its name, the run must not go
+ * on without their decision, so this rejects with `input-invalid`.
+ */
+export async function requireKnownNames(
   { decisions }: Choices,
-  old: Pick<OldDevice, 'serial' | 'otherObjects'>,
-  ledger: Ledger,
-): Promise<string | null> {
-  const entries = await idleSelections(decisions, { ...old, keys: [] }, ledger);
-  const rows = await idleRows(decisions, old, ledger);
+  { old, isRetiring }: { readonly old: BoundDevice; readonly isRetiring: boolean },
+  readLedger: () => Promise<Ledger>,
+): Promise<void> {
+  if (decisions.selections.length === 0 && !isRetiring) return;
+  const ledger = await readLedger();
+  const { device, description } = old;
+  // The ledger lacks the keys that are newer than its last listing.
+  const otherObjects = async (): ReturnType<OldDevice['otherObjects']> => {
+    const objects: Omit<NamedObject, 'class'>[] = [...((await device.otherObjects?.(randomBytes(16))) ?? [])];
+    for await (const batch of device.inventory({ kcv: false })) objects.push(...batch.map(namedKey));
+    return objects;
+  };
+  const entries = await idleSelections(decisions, { serial: description.serial, otherObjects, keys: [] }, ledger);
   const places = [
     ...entries.flatMap(({ place, name, group, isUnderTrust }) => (isUnderTrust ? [] : `${place} (${name ?? group})`)),
-    ...rows,
+    ...(isRetiring ? await idleRows(decisions, { otherObjects }, ledger) : []),
   ];
-  return places.length === 0 ? null : firstNames(places, MAX_NAMED);
+  if (places.length === 0) return;
+  throw new KeyferryError(
+    'input-invalid',
+    `These decisions name no known object, and may be meant to keep a key: ${firstNames(places, MAX_NAMED)}. The run keeps its remaining keys.`,
+    { hint: 'Correct or delete them, then repeat the command.' },
+  );
 }
 
 /** Names the rows under `leave` that fit nothing. The migrations of several devices may share one list. */

@@ -242,6 +242,12 @@ async function rowsOf(manifest: string): Promise<CurrentMigration['manifest']> {
   return (await loadFileJob()).files.manifestRows(manifest);
 }
 
+/** Returns a function that is true as soon as one of these files has changed. */
+export function watchFiles(paths: readonly (string | undefined)[]): () => boolean {
+  const versions = paths.flatMap((path) => (path === undefined ? [] : { path, version: versionOf(path) }));
+  return () => versions.some(({ path, version }) => versionOf(path) !== version);
+}
+
 function versionOf(path: string): string {
   try {
     const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
@@ -325,6 +331,11 @@ async function choicesOf(
     newNameOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.newName),
     namedSuccessorOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.namedSuccessor),
     preparedCellOf: (key) => (rowOf instanceof KeyferryError ? undefined : rowOf?.(key)?.preparedCell),
+    whyUnreadable() {
+      if (list instanceof KeyferryError) return `the list of keys cannot be read (${reasonIn(list)})`;
+      const left = orError(() => decisions.leave);
+      return left instanceof KeyferryError ? `the list under "leave" cannot be read (${reasonIn(left)})` : null;
+    },
     whyLeft(key) {
       const list = orError(() => decisions.leave);
       if (list instanceof KeyferryError) return `the list under "leave" cannot be read (${reasonIn(list)})`;

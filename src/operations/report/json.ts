@@ -51,6 +51,7 @@ export interface RunSummary
   extends Pick<RunRecord, 'run' | 'state' | 'counts' | 'skippedBy' | 'seconds' | 'leftovers'>,
     Partial<LastingFacts> {
   readonly plan: Partial<Pick<PlanHead, 'document'>>;
+  readonly dropped?: number;
 }
 
 export function summaryJson(summary: RunSummary): RunDocument {
@@ -71,7 +72,7 @@ export function summaryJson(summary: RunSummary): RunDocument {
     },
     seconds: Math.round(summary.seconds * 1000) / 1000,
     leftovers: summary.leftovers.map(({ device, object, reason }) => ({ device, object, reason })),
-    complete: missedCount(summary.plan, summary.skippedBy) === 0 ? undefined : false,
+    complete: missedCount(summary.plan, summary.skippedBy) + (summary.dropped ?? 0) === 0 ? undefined : false,
     destroyed: summary.destroyed?.length ? summary.destroyed : undefined,
     uncompared: summary.uncompared?.length ? summary.uncompared : undefined,
   };

@@ -1,7 +1,7 @@
 /** Opens the journal and the devices of a run, to compare its keys with their sources again. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
-import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
+import { checkPlanDevices } from '../../plan/saved/plan-devices.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { StoredItem } from '../../records/journal/journal.ts';

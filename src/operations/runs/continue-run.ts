@@ -4,7 +4,7 @@
  */
 
 import { relative } from 'node:path';
-import { checkPlanDevices, withRestoredSerials } from '../../plan/saved/compare-inventory.ts';
+import { checkPlanDevices, withRestoredSerials } from '../../plan/saved/plan-devices.ts';
 import { usedObjects } from '../../plan/steps/device-use.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -25,9 +25,8 @@ import { packageVersion } from '../project/package-files.ts';
 import { recordOf, withDevicesOf } from '../project/read-run.ts';
 import { joinDatabaseOfRun } from '../project/shared-database.ts';
 import { type BoundPlaybook, bindPlaybook, pinnedPlaybook, requireNoLeak } from './bound-playbook.ts';
+import { RunPlanner } from './run-planner.ts';
 import type { Follow } from './start-run.ts';
-import { requireClearDecisions, watchDecisions } from './unclear-decisions.ts';
-import { watchMigration } from './watch-migration.ts';
 
 export interface TakeOptions {
   readonly run: string;
@@ -152,8 +151,14 @@ export async function takeRun<Result>(
       if (!isUndoing) await requireNoLeak(bound, itemsOf(owned, states));
       if (!isUndoing && !isHelp && !isWorker) requirePresentSigners(owned, bound);
       if (isMoving && !isAlone) requireMigrations(run, plan, bound, isHelp || isWorker);
-      const unclearDecisions = watchDecisions(plan, bound);
-      if (isMoving && !isAlone && !isHelp) await requireClearDecisions(unclearDecisions);
+      const planner = new RunPlanner(plan, bound, {
+        ...options,
+        moved,
+        isWorker: isHelp || isWorker,
+        hasEdits: undefined,
+      });
+      // A mistake in a file stops the command before a retry resets any item.
+      if (isMoving && !isAlone) await planner.readFiles();
       await bound.claimItems(() => itemsOf(owned, states), false);
       return await work({
         store,
@@ -164,10 +169,7 @@ export async function takeRun<Result>(
         inputs: bound.inputs,
         moved,
         ledger: bound.ledger,
-        currentMigration: isUndoing
-          ? undefined
-          : await watchMigration({ plan, ledger: bound.ledger }, options, isHelp || isWorker),
-        unclearDecisions,
+        planner,
         openFolders: bound.openFolders,
         escrows: bound.escrows,
         readers: bound.readers,

@@ -1,17 +1,19 @@
 /**
- * Prepares a new run: opens and claims its devices, and makes its plan or compares a plan file with the devices.
- * Changes nothing.
+ * Prepares a new run: opens and claims its devices, and makes its plan or plans a plan file again. Changes nothing.
  */
 
 import { existsSync } from 'node:fs';
 import type { FileStates } from '../../device/built-in/file-states.ts';
 import { makePlan } from '../../plan/make-plan.ts';
 import type { Limits } from '../../plan/plan-items.ts';
-import { checkPlanDevices, compareInventory, UNCHANGED } from '../../plan/saved/compare-inventory.ts';
+import type { MakePlanOptions } from '../../plan/plan-options.ts';
+import type { ArrivedCopy } from '../../plan/saved/arrived-copies.ts';
 import { restoreSalts } from '../../plan/saved/kept-salts.ts';
 import type { Pin } from '../../plan/saved/pin.ts';
+import { nameOf } from '../../plan/saved/pinned-items.ts';
+import { objectionsTo, secondPlanOptions } from '../../plan/saved/plan-again.ts';
+import { checkPlanDevices } from '../../plan/saved/plan-devices.ts';
 import { isPlanFile, readPlanFile } from '../../plan/saved/plan-file.ts';
-import { usesServiceKeys } from '../../plan/steps/gated-steps.ts';
 import { givesUpKey } from '../../playbook/answers/decision-kinds.ts';
 import { requireStatements } from '../../playbook/inputs.ts';
 import type { Playbook } from '../../playbook/model.ts';
@@ -22,15 +24,14 @@ import { newRunId } from '../../primitives/storage/run-id.ts';
 import type { ClaimMark } from '../../records/journal/device-claims.ts';
 import { decidedIn } from '../../records/plans/decision.ts';
 import type { KeyList } from '../../records/plans/key-list.ts';
-import { type Plan, type PlanHead, releaseItems } from '../../records/plans/model.ts';
+import { itemName, type Plan, type PlanHead, releaseItems } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
 import type { Caller, SessionOptions } from '../caller.ts';
 import { placeOfProject } from '../project/find-project.ts';
 import { runsIn } from '../project/find-run.ts';
 import { readPlaybook } from '../project/named-playbook.ts';
 import { namedPlaybook, packageVersion } from '../project/package-files.ts';
-import { ledgerIn } from '../project/read-ledger.ts';
-import { type BoundPlaybook, bindPlaybook, pinnedPlaybook, requireNoLeak } from './bound-playbook.ts';
+import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
 import { recordWorkingKeys } from './record-refusal.ts';
 import type { ReadyRun } from './start-run.ts';
 
@@ -109,7 +110,8 @@ export async function planFor(
   caller: Caller,
   bound: BoundPlaybook,
   options: SessionOptions &
-    Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates' | 'keepsKeysOn'>,
+    Pick<ReadyOptions, 'fingerprint' | 'override' | 'migration' | 'pin' | 'hold' | 'certificates' | 'keepsKeysOn'> &
+    Pick<MakePlanOptions, 'skipsTrials' | 'onDuplicate'>,
   fileStates?: FileStates,
 ): Promise<Plan> {
   const { pin } = options;
@@ -139,6 +141,8 @@ export async function planFor(
       lookAround: bound.lookAround,
       leaks: bound.leaks,
       trials: caller.trials,
+      skipsTrials: options.skipsTrials,
+      onDuplicate: options.onDuplicate,
       fileStates,
       fingerprint: options.fingerprint,
       version: packageVersion(),
@@ -212,7 +216,7 @@ export async function withNewPlan<Result>(
       await bound.claimItems(() => plan.items);
     }
     expectDigest(plan.head, options);
-    return await use({ ...UNCHANGED, bound, run, plan });
+    return await use({ bound, run, plan });
   } finally {
     await bound.close();
   }
@@ -243,23 +247,41 @@ async function withPlanFile<Result>(
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
     requirePlannedDevices(plan.head, bound);
-    await requireNoLeak(bound, plan.items);
     await bound.claimItems(() => plan.items);
-    const since = await compareInventory(plan, bound.devices, bound.playbook, {
-      onInventory: (keys) => {
-        bound.inventory.keys = keys;
-      },
-      // Only the ledger knows whether a run has generated the key that has a successor's name.
-      ledger: playbook.each.some(({ spec }) => spec.establishes === 'successor')
-        ? await ledgerIn(options.home)
-        : usesServiceKeys(playbook)
-          ? bound.ledger
-          : undefined,
-    });
-    return await use({ bound, run, plan, ...since, isPlanSaved: true });
+    return await use({ bound, run, plan, ...(await planFileAgain(caller, plan, bound, options)) });
   } finally {
     await bound.close();
   }
+}
+
+/** Rejects with `plan-blocked` if the second plan is blocked as a whole. */
+async function planFileAgain(
+  caller: Caller,
+  { head, items }: Plan,
+  bound: BoundPlaybook,
+  options: ReadyOptions,
+): Promise<Pick<ReadyRun, 'objections' | 'appeared'>> {
+  // The plan is shown with its own blocks, and never starts.
+  if (head.blocks.length > 0) return {};
+  const copies = new Map<string, ArrivedCopy>();
+  const { keyList, ...pinned } = secondPlanOptions({ head, items }, bound);
+  const second = await planFor(
+    caller,
+    { ...bound, approvers: head.approvers, keyList: head.keyList === undefined ? undefined : keyList },
+    { ...options, ...pinned, onDuplicate: copies.set.bind(copies) },
+  );
+  if (second.head.blocks.length > 0)
+    throw new KeyferryError(
+      'plan-blocked',
+      `The plan is no longer true; nothing was changed: ${second.head.blocks.join('; ')}`,
+      { hint: 'Solve that and repeat this command, or make a new plan.' },
+    );
+  const running = items.filter(({ action, fileSteps }) => action === 'move' || fileSteps !== undefined);
+  const present = bound.inventory.keys ?? [];
+  const objections = await objectionsTo({ head, items: running }, { items: second.items, copies, present }, bound);
+  const known = new Set(items.map(({ key }) => key));
+  const appeared = head.keyList === undefined ? second.items.filter(({ key }) => !known.has(key)) : [];
+  return { objections, appeared: appeared.map((item) => (item.source.kind === 'key' ? itemName(item) : nameOf(item))) };
 }
 
 /**

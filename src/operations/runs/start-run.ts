@@ -1,7 +1,7 @@
 /** The only way to start a run. It refuses a plan that needs a consent which the operator has not given. */
 
 import { relative, resolve } from 'node:path';
-import type { InventoryComparison } from '../../plan/saved/compare-inventory.ts';
+import type { Objections } from '../../plan/saved/plan-again.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { openRunStore } from '../../records/journal/run-store.ts';
 import { type Plan, type PlanHead, releaseItems } from '../../records/plans/model.ts';
@@ -12,23 +12,26 @@ import { packageVersion } from '../project/package-files.ts';
 import { publishRecords } from '../project/shared-database.ts';
 import type { BoundPlaybook } from './bound-playbook.ts';
 import { recordRefusal } from './record-refusal.ts';
+import { type PlannerOptions, RunPlanner } from './run-planner.ts';
 import { takeInventory } from './take-inventory.ts';
-import { watchDecisions } from './unclear-decisions.ts';
-import { watchMigration } from './watch-migration.ts';
 
-export interface ReadyRun extends InventoryComparison {
+export interface ReadyRun {
   readonly bound: BoundPlaybook;
   /** The id that the new run will get. */
   readonly run: string;
   readonly plan: Plan;
-  /** True if the plan comes from a file. */
-  readonly isPlanSaved?: boolean;
+  /** Only for a plan file: the items that do not run. */
+  readonly objections?: Objections;
+  /** Only for a plan file: the labels of keys, or the paths of files, that only a new plan would have. */
+  readonly appeared?: readonly string[];
 }
 
 /** Lets a run begin with an observer, and waits for its end. */
 export type Follow = (begin: (observer: RunObserver) => Promise<RunHandle>) => Promise<RunResult>;
 
-export interface StartOptions extends Pick<SessionOptions, 'devices' | 'home' | 'journal'> {
+export interface StartOptions
+  extends Pick<SessionOptions, 'devices' | 'home' | 'journal'>,
+    Pick<PlannerOptions, 'hasEdits'> {
   /** Default: that of the playbook. */
   readonly concurrency?: number;
   /** If true, the run waits for missing approvals. Otherwise it ends. */
@@ -60,7 +63,7 @@ export async function start(
   options: StartOptions,
   { confirm, follow }: Attendance,
 ): Promise<RunResult> {
-  const { bound, run, plan, stale, finished, isPlanSaved } = ready;
+  const { bound, run, plan, objections } = ready;
   const refusal = refusalOf(plan.head, options);
   if (refusal !== null) {
     await recordRefusal(options.home, plan, bound.ledger);
@@ -88,8 +91,7 @@ export async function start(
       secretInputs: bound.secretInputs,
       inputs: bound.inputs,
       ledger: bound.ledger,
-      currentMigration: await watchMigration({ plan: plan.head, ledger: bound.ledger }, options),
-      unclearDecisions: watchDecisions(plan.head, bound),
+      planner: new RunPlanner(plan.head, bound, options),
       openFolders: bound.openFolders,
       escrows: bound.escrows,
       readers: bound.readers,
@@ -99,9 +101,7 @@ export async function start(
       run,
       plan: journalPlan,
       playbook: bound.playbook,
-      stale,
-      finished,
-      isPlanSaved,
+      objections,
     });
     releaseItems(plan);
     releaseItems(journalPlan);

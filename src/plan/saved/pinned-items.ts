@@ -1,52 +1,61 @@
-/** Holds a new plan to a saved one: it may process only the items that were promised, and only as they were. */
+/** Holds a new plan to a stored one: it may process only the items that were promised, and only as they were. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Step } from '../../playbook/model.ts';
+import type { Playbook } from '../../playbook/model.ts';
 import { type KeyRecord, locatorDigest, locatorName } from '../../primitives/keys/key-record.ts';
 import { SKIP_REASONS } from '../../records/plans/causes.ts';
-import { newNameInWords, PREPARED_COLUMN, USAGE_COLUMN } from '../../records/plans/key-list.ts';
-import { mayExpose, promisedItems, type SavedStage } from '../../records/plans/migration-plan.ts';
-import type { PlanItem } from '../../records/plans/model.ts';
+import type { Plan, PlanItem } from '../../records/plans/model.ts';
 import { releaseField } from '../../records/plans/release-field.ts';
-import { fileDifference, keyDifference, OTHER_KEY } from './compare-inventory.ts';
+import { disagreement, type Terms } from './agreement.ts';
 import type { Pin } from './pin.ts';
 
 const APPEARED = { action: 'skip', reason: SKIP_REASONS.appeared, causes: [{ code: 'appeared' }] } as const;
+const DROPPED = [{ code: 'dropped' }] as const;
 
-const nameOf = ({ source }: PlanItem): string =>
+export const nameOf = ({ source }: Pick<PlanItem, 'source'>): string =>
   source.kind === 'key' ? locatorName(source.record.locator) : source.path;
 
-const changed = (how: string): Pick<PlanItem, 'action' | 'reason'> => ({
+const changed = (how: string): ReturnType<Pin['objection']> => ({
   action: 'block',
   reason: `it has changed since the plan was made: ${how}`,
+  causes: DROPPED,
 });
 
-/** The items of a saved stage, arranged for the questions that a pin answers. */
+export interface Promises {
+  readonly plan: Plan;
+  /** The items of the plan that may run. */
+  readonly promised: readonly PlanItem[];
+  readonly mayExpose: boolean;
+  /** Maps the keys of the promised items that their migration no longer wants to the reasons. */
+  readonly withdrawn?: ReadonlyMap<string, string>;
+}
+
+/** The items of a stored plan, arranged for the questions that a pin answers. */
 interface SavedItems {
   readonly all: readonly PlanItem[];
   readonly promised: ReadonlySet<PlanItem>;
+  readonly withdrawn: Promises['withdrawn'];
   /** The key of an item covers the fingerprint, which is the same as long as the salt is. */
   readonly byKey: ReadonlyMap<string, PlanItem>;
-  /** The names of all items. They are collected only when an item with an unknown key appears. */
-  names?: ReadonlySet<string>;
+  /** It is filled only when an item with an unknown key appears. */
+  byName?: ReadonlyMap<string, PlanItem>;
 }
 
-/** `steps` has the steps that the playbook of the stage takes for each item. */
-export function pinOf(stage: SavedStage, steps: readonly Step[]): Pin {
-  const held = { savedItems: savedItemsOf(stage) };
+export function pinOf(promises: Promises, playbook: Playbook): Pin {
+  const held = { savedItems: savedItemsOf(promises) };
+  const { head } = promises.plan;
   return {
-    head: stage.plan.head,
-    mayExpose: mayExpose(stage),
-    objection: (item) => objectionTo(item, held.savedItems, steps),
-    keepsId: ({ key }) => hasOldId(held.savedItems, key),
+    head,
+    mayExpose: promises.mayExpose,
+    objection: (item) => objectionTo(item, held.savedItems, { head, playbook }),
+    promisedKey: ({ key }) => promisedKey(held.savedItems, key),
     sharedRecords: () => sharedRecords(held.savedItems),
     missingFrom: (present) => missingItems(held.savedItems, present),
     release: () => releaseField(held, 'savedItems'),
   };
 }
 
-function savedItemsOf(stage: SavedStage): SavedItems {
-  const all = stage.plan.items;
-  return { all, promised: new Set(promisedItems(stage)), byKey: new Map(all.map((item) => [item.key, item])) };
+function savedItemsOf({ plan: { items }, promised, withdrawn }: Promises): SavedItems {
+  return { all: items, promised: new Set(promised), withdrawn, byKey: new Map(items.map((item) => [item.key, item])) };
 }
 
 function sharedRecords({ byKey }: SavedItems): (record: KeyRecord) => KeyRecord {
@@ -60,22 +69,28 @@ function sharedRecords({ byKey }: SavedItems): (record: KeyRecord) => KeyRecord 
   };
 }
 
-function hasOldId({ byKey, promised }: SavedItems, key: string): boolean {
+function promisedKey({ byKey, promised }: SavedItems, key: string): ReturnType<Pin['promisedKey']> {
   const saved = byKey.get(key);
-  return saved?.source.kind === 'key' && promised.has(saved) && saved.source.newName?.id === undefined;
+  return saved?.source.kind === 'key' && promised.has(saved) ? saved.source : undefined;
 }
 
-function objectionTo(item: PlanItem, savedItems: SavedItems, steps: readonly Step[]): ReturnType<Pin['objection']> {
-  if (item.action === 'duplicate' || item.action === 'skip') return null;
-  const saved = savedItems.byKey.get(item.key);
-  if (saved === undefined) {
-    savedItems.names ??= new Set(savedItems.all.map(nameOf));
-    return savedItems.names.has(nameOf(item)) ? changed(OTHER_KEY) : APPEARED;
-  }
-  if (item.action === 'block') return null;
-  if (!savedItems.promised.has(saved)) return changed(`the plan leaves it out (${saved.reason})`);
-  const how = differenceOf(saved.source, item.source, steps);
+function objectionTo(item: PlanItem, savedItems: SavedItems, terms: Terms): ReturnType<Pin['objection']> {
+  if (item.action === 'duplicate') return null;
+  const withdrawn = savedItems.withdrawn?.get(item.key);
+  if (withdrawn !== undefined) return changed(withdrawn);
+  if (item.action === 'skip') return null;
+  const same = savedItems.byKey.get(item.key);
+  if (same !== undefined && item.action === 'block') return null;
+  const saved = same ?? namesakeOf(item, savedItems);
+  if (saved === undefined) return APPEARED;
+  if (same !== undefined && !savedItems.promised.has(same)) return changed(`the plan leaves it out (${same.reason})`);
+  const how = disagreement(saved, item, terms);
   return how === null ? null : changed(how);
+}
+
+function namesakeOf(item: PlanItem, savedItems: SavedItems): PlanItem | undefined {
+  savedItems.byName ??= new Map(savedItems.all.map((each) => [nameOf(each), each]));
+  return savedItems.byName.get(nameOf(item));
 }
 
 function missingItems({ promised }: SavedItems, present: readonly PlanItem[]): readonly PlanItem[] {
@@ -84,15 +99,4 @@ function missingItems({ promised }: SavedItems, present: readonly PlanItem[]): r
   const unseen = [...promised].filter(({ key }) => !keys.has(key));
   const found = new Set(unseen.length === 0 ? [] : present.map(nameOf));
   return unseen.filter((item) => !found.has(nameOf(item)));
-}
-
-function differenceOf(was: PlanItem['source'], is: PlanItem['source'], steps: readonly Step[]): string | null {
-  if (was.kind === 'file' && is.kind === 'file') return fileDifference(was, is);
-  if (was.kind !== 'key' || is.kind !== 'key') return 'it is another kind of item';
-  if (was.mechanism !== undefined && was.mechanism !== is.mechanism)
-    return `it was to be wrapped with ${was.mechanism}, and now needs ${is.mechanism}`;
-  if (newNameInWords(was) !== newNameInWords(is)) return `it now ${newNameInWords(is) ?? 'keeps its name'}`;
-  if (was.listedUsage !== is.listedUsage) return `its ${USAGE_COLUMN} is now ${is.listedUsage ?? 'empty'}`;
-  if (was.preparedKey !== is.preparedKey) return `its ${PREPARED_COLUMN} is now ${is.preparedKey ?? 'empty'}`;
-  return keyDifference(was.record, is.record, steps);
 }

@@ -88,6 +88,8 @@ export interface SourceKey {
 
 export interface SourceKeysOptions {
   readonly pin?: Pin | undefined;
+  /** Reads only the keys with these names. They count as chosen, because an earlier plan has chosen them. */
+  readonly only?: readonly Locator[] | undefined;
   /** Knows the labels of prepared keys in a key service. */
   readonly ledger?: Ledger | undefined;
   readonly playbook: Playbook;
@@ -98,7 +100,7 @@ export interface SourceKeysOptions {
   /** Called for each batch of keys that has an exportable one. */
   readonly onExportable?: (() => void) | undefined;
   /** Called with the number of keys read so far. */
-  readonly onProgress?: (count: number) => void;
+  readonly onProgress?: ((count: number) => void) | undefined;
 }
 
 /**
@@ -110,7 +112,7 @@ export async function readSourceKeys(over: OverKeys, options: SourceKeysOptions)
   if (source === undefined) {
     throw new KeyferryError('device-unknown', `no device is bound to ${over.from}, where the keys come from`);
   }
-  const query = { ...inventoryQuery(source, options), objects: over.isObjects };
+  const query = { ...inventoryQuery(source, options), objects: over.isObjects, only: options.only };
   const targets = arrivalDevices(options.playbook, options.devices);
   const keys = await whileReadingAhead(source, targets, readKeys(source, query, over, options));
   if (query.fingerprint === undefined || query.decryptsTripleDes === true || !keys.some(isEncryptingTripleDes))
@@ -133,11 +135,13 @@ async function readKeys(
   const records: KeyRecord[] = [];
   const unclear = new Set<KeyRecord>();
   const share = options.pin?.sharedRecords();
+  const names = options.only && new Set(options.only.map(locatorName));
   const withLabel = preparedLabels(source, options.ledger);
   for await (const batch of source.device.inventory(query)) {
     for (const object of batch) {
       if (over.isObjects && !isObjectClass(object.class)) continue;
       const compact = compactRecord(withLabel(object));
+      if (names?.has(locatorName(compact.locator)) === false) continue;
       const record = share?.(compact) ?? compact;
       records.push(record);
       if (object.isUnclear === true) unclear.add(record);
@@ -149,7 +153,9 @@ async function readKeys(
   return records.map((record, index) => ({
     record,
     isChosen:
-      over.where === null || over.where.evaluate({ inputs, steps: {}, key: keyScope(record, over.from) }) === true,
+      names !== undefined ||
+      over.where === null ||
+      over.where.evaluate({ inputs, steps: {}, key: keyScope(record, over.from) }) === true,
     isUnclear: unclear.has(record),
     isAmbiguous:
       record.locator.fingerprint === null &&
@@ -222,6 +228,6 @@ export async function itemFiles(
 }
 
 interface FileListing {
-  readonly onProgress?: (count: number) => void;
+  readonly onProgress?: ((count: number) => void) | undefined;
   readonly fileStates?: FileStates | undefined;
 }

@@ -39,8 +39,10 @@ export interface PreviewContext {
   /** Absent if the steps are previewed only to find copies that exist already. */
   readonly gate?: Gate | undefined;
   readonly challengedCopies?: ChallengedCopies;
-  /** Absent if the steps are previewed only to find copies that exist already. */
-  readonly trials?: Trials;
+  /** Absent if an earlier plan has tried the routes. */
+  readonly trials?: Trials | undefined;
+  /** See `MakePlanOptions`. */
+  readonly isRunning?: boolean | undefined;
   /** Absent if the plan is never run. */
   readonly leaks?: readonly Leak[] | undefined;
   /** The reason with which the operator overrides the gate. */

@@ -21,7 +21,6 @@ import { type Recognition, recogniseKey } from '../../primitives/keys/recognise-
 import type { Arrival } from '../../records/ledger/facts.ts';
 import { isPreparedKey, keyIdInCell } from '../../records/ledger/prepared-keys.ts';
 import type { KeyWhereabouts } from '../../records/ledger/whereabouts.ts';
-import type { PlanItem } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import { isKeyOfItem } from '../steps/own-keys.ts';
 import { isComparable, type PreviewContext } from '../steps/step-preview.ts';
@@ -155,13 +154,6 @@ export function isPreparedKeyUnproven(draft: Draft, { gate }: PreviewContext): b
   const arrival = entry?.arrivals.find(({ locator }) => locator.id === id);
   const isNamed = draft.preparedCell === undefined || keyIdInCell(draft.preparedCell, entry) === id;
   return !isNamed || arrival?.state !== 'holds' || !arrival.isCompared;
-}
-
-/** True if another device has brought the key of a stored item to the service since the plan was made. */
-export function hasNewTwin({ source }: Pick<PlanItem, 'source'>, { scope }: Draft): boolean {
-  const ref = scope.key?.ref;
-  if (source.kind !== 'key' || source.recordedKey !== undefined || source.preparedKey !== undefined) return false;
-  return isKeyRef(ref) && ref.recordedKey?.isOfTwin === true;
 }
 
 /** Returns the ties that the item keeps, because its run has no other way to know them. */

@@ -80,8 +80,9 @@ export async function withOwnIds(
     const { source, problem, skip } = candidate;
     if (source.kind !== 'key' || problem !== undefined || skip !== undefined) return candidate;
     const { record, newName } = source;
-    if (newName?.id !== undefined || pin?.keepsId(candidate) || namedSuccessorIn(source) !== undefined)
-      return candidate;
+    const promised = pin?.promisedKey(candidate);
+    const keepsId = promised !== undefined && promised.newName?.id === undefined;
+    if (newName?.id !== undefined || keepsId || namedSuccessorIn(source) !== undefined) return candidate;
     // Without its public object, an EC key must sign to show its public key. A plan without fingerprints uses no key.
     const mayRead = context.salt !== null || record.type === 'rsa' || publicIds.has(record.id);
     const own = await ownIdOf(record, devices, { label: newName?.label, mayRead });

@@ -91,6 +91,9 @@ export const KIND_NAMES = Object.keys(KINDS) as readonly DecisionKind[];
 export const isStatementKind = (kind: DecisionKind): boolean =>
   kind === 'elsewhere' || kind === 'trust-statement' || kind === 'unused';
 
+/** Statements change nothing that a stage of `migrate` does. */
+export const PLANNED_KINDS = KIND_NAMES.filter((kind) => !isStatementKind(kind));
+
 /** A key that is left behind or destroyed needs these two beside its disposition. */
 export const JUSTIFICATION = {
   'decided-by': 'for leave and destroy: who has decided that',

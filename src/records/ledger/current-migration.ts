@@ -99,6 +99,8 @@ export interface Choices extends Omit<Consent, 'trust'> {
   namedSuccessorOf(key: NamedObject): string | undefined;
   /** Returns the cell in the column `kms-key` of the row of this key. */
   preparedCellOf(key: NamedObject): string | undefined;
+  /** Returns null if the list of keys and the list under `leave` can both be read. */
+  whyUnreadable(): string | null;
   /** Returns null unless a decision leaves this key behind, or the list under `leave` cannot be read. */
   whyLeft(key: NamedObject): string | null;
 }

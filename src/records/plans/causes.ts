@@ -12,6 +12,7 @@ export interface ItemCause {
     | keyof typeof SKIP_REASONS
     | 'work-left-out'
     | 'left-key'
+    | 'dropped'
     | 'retired-key'
     | 'name-taken'
     | 'refused-kind';

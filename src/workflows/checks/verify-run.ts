@@ -23,7 +23,7 @@ import { prove } from '../../device/proof/prove.ts';
 import { StateOnDevice } from '../../gate/copy/state-on-device.ts';
 import { essentialUses, stateOf, weaknessOf } from '../../gate/copy/weakness.ts';
 import type { Gate } from '../../gate/gate.ts';
-import { type ArrivedCopy, copiesOnTarget } from '../../plan/saved/compare-inventory.ts';
+import { type ArrivedCopy, copiesOnTarget } from '../../plan/saved/arrived-copies.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
 import type { ErrorCode } from '../../primitives/errors/codes.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -38,7 +38,7 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { isBlocking, withoutRestrictions } from '../../primitives/keys/restrictions.ts';
 import { VERIFY_CHECK, type Verification, type VerifiedCounts } from '../../records/journal/entry.ts';
-import { type Journal, type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
+import { isAlreadyThere, type Journal, type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import type { Mark, Witness } from '../../records/ledger/facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { witnessOf } from '../../records/ledger/run-facts.ts';
@@ -215,9 +215,9 @@ const isOnTarget = (stored: StoredItem): boolean =>
   isEarlierCopy(stored) ||
   (stored.target !== null && readReason(stored.reason).cause === 'already-there');
 
-/** True if the target had the key when the plan was made, so that the run has not touched it. */
-const isEarlierCopy = ({ item, target }: StoredItem): boolean =>
-  item.action === 'duplicate' && item.source.kind === 'key' && target === null;
+/** True if a plan has found the key on the target, so that the run has not touched it. */
+const isEarlierCopy = (stored: StoredItem): boolean =>
+  isAlreadyThere(stored) && stored.item.source.kind === 'key' && stored.target === null;
 
 /** A key that was on the target before the run. Null: the target no longer has the key. */
 type EarlierCopy = ArrivedCopy | null;

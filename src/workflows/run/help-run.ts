@@ -1,6 +1,6 @@
 /** Lets this machine help with a run that another machine owns, as workers do. */
 
-import { checkPlanDevices } from '../../plan/saved/compare-inventory.ts';
+import { checkPlanDevices } from '../../plan/saved/plan-devices.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { OwnedRun } from '../../records/journal/owned-run.ts';
 import type { PlanHead } from '../../records/plans/model.ts';

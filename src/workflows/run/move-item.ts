@@ -1,6 +1,7 @@
 /** Runs all steps for one item, and records in the journal how that ended. */
 
 import { identityOf } from '../../device/proof/material.ts';
+import type { Objection } from '../../plan/saved/plan-again.ts';
 import { fileStepsOf, writesFile } from '../../plan/steps/file-steps.ts';
 import { whyItemIsLeftOut } from '../../plan/steps/left-out-steps.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
@@ -17,12 +18,11 @@ import { keepLastingFailure } from '../checks/verify-run.ts';
 import { type UndoEnd, undoItem } from '../cleanup/cancel.ts';
 import { readEarlierCalls } from '../step/earlier-calls.ts';
 import { itemContext, readSource, SwitchedOffSource, switchedOffSource } from '../step/item-context.ts';
-import { whyNotMigrated } from '../step/later-edits.ts';
 import { explainsMissingSource, omitPassedReadings } from '../step/passed-readings.ts';
 import type { SequenceOutcome } from '../step/sequence.machine.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 import { leaveOutWork, Sequence } from '../step/step-runner.ts';
-import { whyNameIsTaken } from '../step/taken-name.ts';
+import { dropError, entryOf } from './dropped-items.ts';
 import type { RunContext } from './run-context.ts';
 
 const STATES: Readonly<Record<SequenceOutcome, ItemState>> = {
@@ -38,7 +38,7 @@ export interface ItemEnd {
   readonly error: KeyferryError | null;
   /** Explains the state, also if there is no error. */
   readonly reason?: string | null;
-  /** Set if no step has run, because a canary has failed or a retry finds a fault that only people can correct. */
+  /** Set if no step has run: the item is dropped, a canary has failed, or only people can correct its fault. */
   readonly isUntouched?: true;
 }
 
@@ -46,7 +46,7 @@ export interface ItemEnd {
  * Resolves when the item's final state is on disk. Calls `onAnswered` earlier, as soon as the item needs no more device
  * calls. Rejects with Suspension if the item has to wait until the run is resumed.
  */
-export type MoveItem = (item: PlanItem, onAnswered: () => void) => Promise<ItemEnd>;
+export type MoveItem = (item: PlanItem, objection: Objection | null, onAnswered: () => void) => Promise<ItemEnd>;
 
 /**
  * Returns the function that runs the steps of `each` and `after-each` for one item. `prepared`: the outputs of the
@@ -56,19 +56,19 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
   const { each, afterEach } = run.playbook;
   const work = workSteps(run.plan, each);
   const sequence = new Sequence({ onFailure: 'stop', undo: true, work }, each, afterEach);
-  const objectionTo = canaryObjections(run);
-  return async (item, onAnswered) => {
-    const withdrawn = await endIfWithdrawn(run, item, prepared);
-    if (withdrawn !== null) return withdrawn;
+  const canaryFailureOf = canaryObjections(run);
+  return async (item, objection, onAnswered) => {
+    const dropped = objection && (await drop(run, item, objection, prepared));
+    if (dropped !== null) return dropped;
     const query = { item: item.index, steps: [...each, ...afterEach], scopes: ['each', 'after-each'] } as const;
     const earlierCalls = await readEarlierCalls(run, query);
     const record = (context: SequenceContext | null, ending: SequenceOutcome, failure: KeyferryError | null) =>
       recordEnd(run, item, { context, ending, failure, openStep: each.find(({ id }) => earlierCalls.has(id)) });
     const contextFor = (source: SequenceContext['source']): SequenceContext =>
       itemContext(run, item, { source, prepared, earlierCalls, chain: sequence.chain });
-    const objection =
-      item.source.kind === 'key' && item.fileSteps === undefined ? objectionTo(item.source.record) : null;
-    if (objection !== null) return { ...(await record(null, 'failed', objection)), isUntouched: true };
+    const ofCanary =
+      item.source.kind === 'key' && item.fileSteps === undefined ? canaryFailureOf(item.source.record) : null;
+    if (ofCanary !== null) return { ...(await record(null, 'failed', ofCanary)), isUntouched: true };
     let context: SequenceContext;
     let isSourceMissing = false;
     try {
@@ -116,32 +116,27 @@ function possibleFileSteps(playbook: Playbook, { values }: SequenceContext): rea
   return fileStepsOf(playbook, (step) => whyItemIsLeftOut([step], playbook, values) !== null).map(({ id }) => id);
 }
 
-const RETRY_HINT = 'Rename the other key and retry the run, or make a new plan with another name or the consent.';
-
-/**
- * Treats an item as a cancel would, if its migration no longer wants it, or another key has taken its name. Returns
- * null if the item is to be finished.
- */
-async function endIfWithdrawn(run: RunContext, item: PlanItem, prepared: Scope['steps']): Promise<ItemEnd | null> {
-  const migration = await run.options.currentMigration?.();
-  const edit = migration === undefined ? null : whyNotMigrated(run, item, migration);
-  const isPlanOld = run.isResumed || run.options.isPlanSaved === true;
-  const why = edit ?? (isPlanOld ? await whyNameIsTaken(run, item, prepared) : null);
-  if (why === null) return null;
-  // The ledger of another machine may lack the runs that explain the name.
-  if (edit === null && run.isHelper) return { state: 'pending', error: null, reason: why, isUntouched: true };
+/** Treats an item as a cancel would. Returns null if it has arrived, so that it is to be finished. */
+async function drop(
+  run: RunContext,
+  item: PlanItem,
+  objection: Objection,
+  prepared: Scope['steps'],
+): Promise<ItemEnd | null> {
+  // The ledger of another machine may lack the runs that explain a difference.
+  if (run.isHelper) return { state: 'pending', error: null, isUntouched: true };
+  // The keys that somebody else has brought decide whom the begun ones belong to, so they must still be pending.
+  if ('copy' in objection && run.isResumed) await run.contestedKeys.doubt(item);
   const end = await undoIfBegun(run, item, prepared);
+  const why = 'reason' in objection ? objection.reason : 'its work has been done since the plan was made';
   if (end === 'arrived') {
-    run.observer.notice(`${itemName(item)} had arrived before the edit, so the run finishes it, although ${why}`);
+    run.observer.notice(`${itemName(item)} had arrived before the change, so the run finishes it, although ${why}`);
     await run.journal.flush();
     return null;
   }
-  // Only `migrate` makes a new plan for a skipped key.
-  const isFailure = edit === null && (migration === undefined || run.isRetry);
-  const reason = end === 'undone' ? why : `${why}, but the run had begun it: ${end.problem}`;
-  const error = isFailure ? new KeyferryError('key-stale', reason, { hint: RETRY_HINT }) : null;
   const isSettled = end === 'undone' || (end.isKept === true && (await switchedOffIn(run, item)) !== null);
-  return await recordStay(run, item, { reason, error, isSettled });
+  if (end === 'undone') return await recordStay(run, item, objection, true);
+  return await recordStay(run, item, { reason: `${why}, but the run had begun it: ${end.problem}` }, isSettled);
 }
 
 const switchedOffIn = async (run: RunContext, { source }: PlanItem): Promise<SwitchedOffSource | null> =>
@@ -159,8 +154,7 @@ async function leaveToNewPlan(
 ): Promise<ItemEnd> {
   const isSettled = typeof end === 'string' || end.isKept === true;
   const reason = isSettled ? error.message : `${error.message}, but the run had begun it: ${end.problem}`;
-  const isPlannedAgain = run.isResumed && run.plan.migration !== undefined && !run.isRetry;
-  return await recordStay(run, item, { reason, error: isPlannedAgain ? null : error, isSettled });
+  return await recordStay(run, item, { reason }, isSettled);
 }
 
 async function undoIfBegun(run: RunContext, item: PlanItem, prepared: Scope['steps']): Promise<UndoEnd> {
@@ -168,28 +162,13 @@ async function undoIfBegun(run: RunContext, item: PlanItem, prepared: Scope['ste
   return earlierCalls.size === 0 ? 'undone' : await undoItem(run, item, prepared);
 }
 
-interface Stay {
-  readonly reason: string;
-  /** Null if the item counts as skipped. */
-  readonly error: KeyferryError | null;
-  /** False if people must look at what the run has begun. */
-  readonly isSettled: boolean;
-}
-
-async function recordStay(run: RunContext, item: PlanItem, { reason, error, isSettled }: Stay): Promise<ItemEnd> {
-  const settled = error === null ? 'skipped' : 'failed';
-  const state = isSettled ? settled : 'needs-attention';
-  run.observer.notice(`${itemName(item)} stays: ${reason}`);
-  await run.journal.append({
-    kind: 'item',
-    item: item.index,
-    state,
-    reason,
-    target: null,
-    verification: null,
-    error: error?.toRecord() ?? null,
-  });
-  return error === null ? { state, error } : { state, error, isUntouched: true };
+/** `isSettled` is false if people must look at what the run has begun. */
+async function recordStay(run: RunContext, item: PlanItem, objection: Objection, isSettled: boolean): Promise<ItemEnd> {
+  const entry = entryOf(item.index, objection, run.plan);
+  const state = isSettled ? entry.state : 'needs-attention';
+  if ('reason' in objection) run.observer.notice(`${itemName(item)} stays: ${objection.reason}`);
+  await run.journal.append({ ...entry, state });
+  return { state, error: null, isUntouched: true };
 }
 
 interface SequenceEnd {
@@ -210,7 +189,8 @@ async function recordEnd(
 ): Promise<ItemEnd> {
   const doubt = ending === 'done' ? (context?.doubt ?? null) : null;
   const verdict = openStep !== undefined ? 'attention' : doubt === null ? ending : 'skipped';
-  const error = verdict === 'failed' || verdict === 'attention' ? failure : null;
+  const withdrawal = verdict === 'skipped' && context?.withdrawal ? dropError(context.withdrawal, run.plan) : null;
+  const error = verdict === 'failed' || verdict === 'attention' ? failure : withdrawal;
   const why = doubt ?? context?.reason ?? error?.message ?? null;
   const reason =
     openStep === undefined

@@ -9,6 +9,7 @@
  */
 
 import { batchSize } from '../../plan/forecast/ramp.ts';
+import type { Objection } from '../../plan/saved/plan-again.ts';
 import { bringsObjects } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
@@ -18,20 +19,20 @@ import { type PlanItem, stageOf } from '../../records/plans/model.ts';
 import { Suspension } from '../calls/suspension.ts';
 import type { ItemEnd, MoveItem } from './move-item.ts';
 import type { RunContext } from './run-context.ts';
-
-/**
- * The plan does not move keys that the target already has. But if `keyferry verify` finds that such a key is missing
- * now, the item needs attention, and a retry moves the key. A skipped item can still have steps that write files.
- */
-export const isToMove = ({ item, isRetried }: StoredItem): boolean =>
-  item.action === 'move' || item.fileSteps !== undefined || isRetried;
+import { isToMove } from './second-plan.ts';
 
 interface Choice {
-  /** Only the items with these indexes. */
+  /** Only the items with these indexes. They have arrived, so they are finished whatever has changed. */
   readonly only?: ReadonlySet<number> | null;
   readonly range?: ItemRange;
   /** Moves only the batches of the ramp that have a limit, and leaves the other items for the ranges. */
   readonly isFirstBatches?: boolean;
+}
+
+interface Turn {
+  /** True if the item is alone in the first batch of the ramp. */
+  readonly isFirst: boolean;
+  readonly objection: Objection | null;
 }
 
 export class Mover {
@@ -94,8 +95,12 @@ export class Mover {
         leftInBatch = newlyWaiting > 0 ? newlyWaiting : batchSize(ramp[batch], total);
         if (isFirstBatches && leftInBatch === Number.POSITIVE_INFINITY) break;
       }
-      leftInBatch -= 1;
-      await this.#start(item, batch === 0 && batchSize(ramp[0], total) === 1);
+      const isFirst = batch === 0 && batchSize(ramp[0], total) === 1;
+      while (!this.#hasPlace()) await this.#freedPlace();
+      const objection = only === null && !this.#halts() ? await this.#objectionTo(stored) : null;
+      // A dropped item does not show that the route works.
+      if (objection === null) leftInBatch -= 1;
+      this.#start(item, { isFirst, objection });
     }
     await this.#drain();
     await this.#run.journal.flush();
@@ -136,21 +141,34 @@ export class Mover {
     return (this.#stop ?? this.#tooManyFailures ?? this.#bug) !== null || this.#run.stop.isDraining;
   }
 
-  async #start(item: PlanItem, isFirst: boolean): Promise<void> {
-    while (!this.#hasPlace()) {
-      await this.#freedPlace();
+  /** A failure stops the run, and the item stays pending. */
+  async #objectionTo(stored: StoredItem): Promise<Objection | null> {
+    try {
+      return await this.#run.secondPlan.objectionTo(stored, () => this.#drain(this.#run.waits));
+    } catch (error) {
+      this.#stopFor(error);
+      return null;
     }
+  }
+
+  #stopFor(error: unknown): void {
+    if (error instanceof Suspension) this.#stop ??= error;
+    else if (error instanceof KeyferryError) this.#stop ??= new Suspension('stopped', error);
+    else this.#bug ??= error;
+  }
+
+  #start(item: PlanItem, turn: Turn): void {
     if (this.#halts()) return;
     this.#working += 1;
     const name = item.source.kind === 'key' ? locatorName(item.source.record.locator) : item.source.path;
     const previous = this.#lastByName.get(name);
-    const done = (
-      previous === undefined ? this.#one(item, isFirst) : previous.then(() => this.#one(item, isFirst))
-    ).finally(() => {
-      this.#active.delete(done);
-      this.#placeFreed?.();
-      if (this.#lastByName.get(name) === done) this.#lastByName.delete(name);
-    });
+    const done = (previous === undefined ? this.#one(item, turn) : previous.then(() => this.#one(item, turn))).finally(
+      () => {
+        this.#active.delete(done);
+        this.#placeFreed?.();
+        if (this.#lastByName.get(name) === done) this.#lastByName.delete(name);
+      },
+    );
     this.#active.add(done);
     this.#lastByName.set(name, done);
   }
@@ -168,7 +186,7 @@ export class Mover {
     });
   }
 
-  async #one(item: PlanItem, isFirst: boolean): Promise<void> {
+  async #one(item: PlanItem, turn: Turn): Promise<void> {
     let isWorking = true;
     const leave = (): void => {
       if (!isWorking) return;
@@ -177,19 +195,17 @@ export class Mover {
       this.#placeFreed?.();
     };
     try {
-      if (!this.#halts()) await this.#carryOut(item, isFirst, leave);
+      if (!this.#halts()) await this.#carryOut(item, turn, leave);
     } finally {
       leave();
     }
   }
 
-  async #carryOut(item: PlanItem, isFirst: boolean, leave: () => void): Promise<void> {
+  async #carryOut(item: PlanItem, { isFirst, objection }: Turn, leave: () => void): Promise<void> {
     try {
-      this.#judge(await this.#moveItem(item, leave), isFirst);
+      this.#judge(await this.#moveItem(item, objection, leave), isFirst);
     } catch (error) {
-      if (error instanceof Suspension) this.#stop ??= error;
-      else if (error instanceof KeyferryError) this.#stop ??= new Suspension('stopped', error);
-      else this.#bug ??= error;
+      this.#stopFor(error);
       return;
     }
     this.#onFinished(item);
@@ -197,7 +213,7 @@ export class Mover {
 
   #judge(end: ItemEnd, isFirst: boolean): void {
     if (end.isUntouched) {
-      if (end.state !== 'pending') this.#untouched += 1;
+      if (end.state === 'failed' || end.state === 'needs-attention') this.#untouched += 1;
       return;
     }
     const isBad = end.state === 'failed' || end.state === 'needs-attention' || end.state === 'pending';

@@ -29,6 +29,7 @@ import { type CallClock, systemClock } from '../clock.ts';
 import { ContestedKeys } from '../step/contested-keys.ts';
 import type { Creation } from '../step/device-call.ts';
 import type { RunObserver, RunOptions } from './run-interface.ts';
+import { SecondPlan } from './second-plan.ts';
 import { FileBytes } from './work-rate.ts';
 
 export class RunContext implements RunBasis {
@@ -50,6 +51,7 @@ export class RunContext implements RunBasis {
   readonly laterCopies: LaterCopies;
   readonly gate: Gate;
   readonly contestedKeys: ContestedKeys;
+  readonly secondPlan: SecondPlan;
   readonly isResumed: boolean;
   readonly isRetry: boolean;
   readonly isShared: boolean;
@@ -145,6 +147,7 @@ export class RunContext implements RunBasis {
     this.approvals = new ApprovalGate(this, options.wait ?? false);
     this.ownObjects = new OwnObjects(this);
     this.contestedKeys = new ContestedKeys(this, options.isTaken);
+    this.secondPlan = new SecondPlan(this, options.planner);
     owned.sharedWork?.onOutage((text) => this.observer.notice(text));
     owned.sharedWork?.onLost((machine) => {
       this.observer.notice(`${machine.host} gives no sign of life any more. Other machines take its keys.`);

@@ -3,11 +3,11 @@
 import type { BoundDevice } from '../../device/adapter.ts';
 import type { MovedFiles } from '../../device/built-in/moved-files.ts';
 import type { OpenFolders } from '../../gate/backups/folder-pairs.ts';
+import type { Objections } from '../../plan/saved/plan-again.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Counts, SkippedBy, StoredItem } from '../../records/journal/journal.ts';
 import type { RunStore } from '../../records/journal/owned-run.ts';
-import type { CurrentMigration } from '../../records/ledger/current-migration.ts';
 import type { LastingFacts } from '../../records/ledger/lasting-facts.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
@@ -55,6 +55,8 @@ export interface RunResult extends Partial<LastingFacts> {
   readonly onTheirWay?: number | undefined;
   /** The first keys that the run left out although its playbook asks for all keys. */
   readonly missed?: readonly StoredItem[];
+  /** The number of skipped items that a stage has dropped, because its plan was no longer true for them. */
+  readonly dropped?: number;
   /** The names of the keys that got their material, and still lack the material of another generation. */
   readonly unusable?: readonly string[];
   /** The keys that a renewal has skipped. */
@@ -66,6 +68,30 @@ export interface RunResult extends Partial<LastingFacts> {
   /** Why the run is not done, or null if it is. */
   readonly error: KeyferryError | null;
   readonly exitCode: number;
+}
+
+/** Answers whether the plan of a run is still true. The engine itself reads no file of a migration. */
+export interface Planner {
+  /** Reads the files of the migration again if they have changed. Rejects if one of them has a mistake. */
+  readFiles(): Promise<void>;
+  /** Calls `readFiles`, and says why the migration no longer wants the item. Returns null if it still does. */
+  whyWithdrawn(item: PlanItem): Promise<string | null>;
+  /** Returns true once after each edit that `readFiles` has noticed. */
+  takeEdit(): boolean;
+  /** Makes the next plan read the devices again. */
+  forgetDevices(): void;
+  /** Says why a new plan would refuse the steps that run once. */
+  blocks(): Promise<readonly string[]>;
+  plan(items: readonly PlanItem[], request: PlanRequest): Promise<Objections>;
+}
+
+export interface PlanRequest {
+  /** True if the run has begun all of the items. Otherwise it has begun none. */
+  readonly isBegun: boolean;
+  /** True if the planner must first read what the run has done so far. */
+  readonly knowsRun: boolean;
+  /** It throws to stop the planner. */
+  onProgress(): void;
 }
 
 export interface RunOptions {
@@ -96,12 +122,8 @@ export interface RunOptions {
   readonly clock?: CallClock;
   /** The facts from earlier runs. The gate needs them to refuse the loss of a key that is still in use. */
   readonly ledger: Ledger;
-  /** Returns the migration of the run as it is now, or undefined if this machine does not know it. */
-  readonly currentMigration?: (() => Promise<CurrentMigration | undefined>) | undefined;
-  /** Names the decisions that fit no object now, or returns null. No key is destroyed while there are any. */
-  readonly unclearDecisions?: (() => Promise<string | null>) | undefined;
-  /** True if the plan comes from a file, so that other keys may have taken its names since. */
-  readonly isPlanSaved?: boolean | undefined;
+  /** Absent: the items run as they were planned. */
+  readonly planner?: Planner | undefined;
   readonly openFolders?: OpenFolders;
   readonly escrows?: readonly BoundDevice[];
   readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;

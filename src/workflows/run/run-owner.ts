@@ -23,7 +23,7 @@ import { rollBack } from '../cleanup/rollback.ts';
 import { findStraySharedKeys, listStrayWrappingKeys } from '../cleanup/stray-keys.ts';
 import { reportTransportKeys } from '../cleanup/transport-keys.ts';
 import { itemMover } from './move-item.ts';
-import { isToMove, Mover, moveRanges } from './mover.ts';
+import { Mover, moveRanges } from './mover.ts';
 import {
   ENDING_EVENTS,
   ENDINGS,
@@ -37,6 +37,7 @@ import {
 import type { RunContext } from './run-context.ts';
 import type { Progress, RunHandle, RunResult } from './run-interface.ts';
 import { resultOf } from './run-result.ts';
+import { isToMove } from './second-plan.ts';
 import { SharedObjects } from './shared-objects.ts';
 import { SlidingRate } from './work-rate.ts';
 
@@ -190,7 +191,12 @@ export class RunOwner {
     return {
       readInbox: () => this.#readInbox(),
       waiting: (reason) => send({ type: 'approval.awaited' }, reason),
-      passed: () => send({ type: 'approval.given' }),
+      passed: async () => {
+        await send({ type: 'approval.given' });
+        this.#run.secondPlan.expire();
+        // A run that cleans up must be able to end.
+        if (!(workingState(this.#state) in ENDINGS)) await this.#run.secondPlan.requireSteps();
+      },
     };
   }
 
@@ -200,6 +206,7 @@ export class RunOwner {
       if (effect === 'prepare' || effect === 'roll-back') await this.#claimTargets();
       switch (effect) {
         case 'prepare':
+          if (this.#run.isResumed && (await this.#hasKeys())) await this.#run.secondPlan.requireSteps();
           if (this.#run.isResumed) await this.#run.ownObjects.removeUnknown();
           await this.#shared.prepare(await this.#hasKeys());
           return { type: this.#isCancelled ? 'cancel' : 'prepared' };
@@ -284,7 +291,8 @@ export class RunOwner {
       throw error;
     }
     await sharedWork.shut(mayWait);
-    // Other machines have left the keys that they could not move.
+    // Other machines have left the keys that they could not move, and those for which the plan is no longer true.
+    this.#run.secondPlan.expire();
     await mover.move({ range: { first: 0, last: journal.counts().total } });
   }
 

@@ -10,6 +10,7 @@ import { HELD } from '../../records/plans/causes.ts';
 import { isUnwrittenManifest } from '../../records/plans/facts.ts';
 import { fillsExistingKeys } from '../../records/plans/work.ts';
 import type { Leftover } from '../calls/leftovers.ts';
+import { countDropped } from './dropped-items.ts';
 import type { RunState } from './run.machine.ts';
 import type { RunContext } from './run-context.ts';
 import type { RunResult } from './run-interface.ts';
@@ -23,9 +24,9 @@ export interface RunOutcome {
 }
 
 /** If several exit codes apply, the first one in this list wins. */
-const PRECEDENCE = [130, 8, 7, 4, 5, 1] as const;
+const PRECEDENCE = [130, 8, 7, 2, 4, 5, 1] as const;
 
-async function exitCodeOf(run: RunContext, { state, error }: RunOutcome): Promise<number> {
+async function exitCodeOf(run: RunContext, { state, error }: RunOutcome, dropped: number): Promise<number> {
   const codes = new Set<number>();
   if (run.stop.isInterrupted && state !== 'done') codes.add(130);
   if (error !== null) codes.add(error.exitCode);
@@ -38,7 +39,8 @@ async function exitCodeOf(run: RunContext, { state, error }: RunOutcome): Promis
   if (state === 'rolled-back')
     return counts.migrated + (counts.replaced ?? 0) + counts.needsAttention > 0 ? 1 : ([...codes][0] ?? 0);
   const isMissingKeys = state === 'done' && missedCount(run.plan, run.journal.skippedBy()) > 0;
-  if (counts.failed + counts.needsAttention > 0 || isMissingKeys || run.ownObjects.isSomethingLeft) codes.add(1);
+  if (counts.failed + counts.needsAttention + dropped > 0 || isMissingKeys || run.ownObjects.isSomethingLeft)
+    codes.add(1);
   for await (const item of run.journal.items(['failed'])) {
     const code = item.error?.code;
     if (code !== 'verification-failed' && code !== 'key-unfinished') continue;
@@ -81,6 +83,7 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
   const isLost = error?.code === 'journal-damaged';
   const why = isLost ? { reason: 'created by this run, which has lost its journal; delete it by hand' } : HELD;
   const shared = outcome.sharedObjects.map(({ device, object }) => ({ device, object, ...why }));
+  const dropped = state === 'done' ? await countDropped(run.journal, run.plan) : 0;
   const isOnlyInterrupted = run.stop.isInterrupted && error === null && state !== 'done';
   return {
     run: run.id,
@@ -90,12 +93,13 @@ export async function resultOf(run: RunContext, outcome: RunOutcome): Promise<Ru
     onTheirWay: isLost ? undefined : onTheirWayIn(run, state),
     missed: await missedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
     unrenewed: await unrenewedKeys(run.plan, run.journal.items(['skipped']), SHOWN_MISSED),
+    dropped,
     unusable: await unusableKeys(run),
     ...(await factsOf(run, isLost)),
     plan: run.plan,
     seconds,
     leftovers: [...run.leftovers.list(), ...shared],
     error: isOnlyInterrupted ? new KeyferryError('interrupted', `run ${run.id} was interrupted`) : error,
-    exitCode: await exitCodeOf(run, outcome),
+    exitCode: await exitCodeOf(run, outcome, dropped),
   };
 }

@@ -1,13 +1,12 @@
 /**
  * Takes the calls of a run through the gate. The plan has asked the same questions, but devices and files may have
- * changed since, and `keyferry retry` makes no plan. Only the objects that the run has created for itself go past it.
+ * changed since, and even since a second plan. Only the objects that the run has created for itself go past it.
  */
 
 import type { ActionCall, Outputs } from '../../device/adapter.ts';
 import type { Gate } from '../../gate/gate.ts';
 import type { Question } from '../../gate/questions.ts';
 import { judgeRetirement } from '../../gate/retirement/waiting-time.ts';
-import { whyWithdrawn } from '../../gate/retirement/withdrawn.ts';
 import type { FreshArrival } from '../../gate/substitutes/find-substitute.ts';
 import { statementBehind, type Verdict } from '../../gate/verdict.ts';
 import { factOf, isArrivalFact, isGated, isPlannedDiscard, lossOf, questionOf } from '../../plan/steps/gated-steps.ts';
@@ -29,20 +28,19 @@ import {
 } from '../../primitives/keys/key-record.ts';
 import { CANARY_ITEM, type Entry } from '../../records/journal/entry.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
-import { consentIn, statementIn, witnessOf } from '../../records/ledger/run-facts.ts';
+import { consentIn, witnessOf } from '../../records/ledger/run-facts.ts';
 import { namedSuccessorIn } from '../../records/plans/key-list.ts';
 import { migrationOf, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import { boundDevice } from '../calls/run-devices.ts';
 import { sourceRole } from '../step/item-context.ts';
-import { whyNotRetiredYet } from '../step/later-edits.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 
 export interface GatedRun extends Pick<RunBasis, 'id' | 'plan' | 'playbook' | 'devices' | 'salt' | 'clock' | 'moved'> {
   readonly gate: Gate;
   /** See RunOptions. */
-  readonly options: { readonly unclearDecisions?: (() => Promise<string | null>) | undefined };
+  readonly options: { readonly planner?: { whyWithdrawn(item: PlanItem): Promise<string | null> } | undefined };
 }
 
 /** The fields that the gate adds to the intent of a call in the journal. */
@@ -82,11 +80,9 @@ export async function passGate(
     return reason === null ? {} : refuse(label, reason);
   }
   await run.gate.ledger.readAgain();
-  const isRetiring = item !== null && migrationOf(run.plan) !== undefined;
-  const withdrawn = isRetiring ? whyNoLongerChosen(run, context, loss) : null;
-  if (withdrawn !== null) return { withdrawn };
-  const unclear = isRetiring && loss === 'key' ? await run.options.unclearDecisions?.() : null;
-  if (unclear) return { withdrawn: `these decisions name no known object, and may be meant to keep it: ${unclear}` };
+  const isRetiring = planned !== null && item !== null && migrationOf(run.plan) !== undefined;
+  const withdrawn = isRetiring ? await run.options.planner?.whyWithdrawn(planned) : null;
+  if (withdrawn) return { withdrawn };
   const canary = context.item === CANARY_ITEM && context.source !== null && locatorName(context.source.ref.locator);
   let passage: Passage = {};
   for (const key of Object.values(args).filter(isKeyRef)) {
@@ -196,22 +192,6 @@ const typedInputs = ({ inputs, typedInputs: names = [] }: PlanHead): PlanHead['i
 /** People can also have taken back their consent to lost uses. */
 const isAboutLists = ({ finding, lost }: Verdict): boolean =>
   lost !== undefined || FINDINGS[finding].inRetire === 'skip';
-
-function whyNoLongerChosen(run: GatedRun, { planned }: SequenceContext, loss: string): string | null {
-  if (planned?.source.kind !== 'key') return null;
-  const { plan, gate } = run;
-  const early = whyNotRetiredYet(run, planned, gate.ledger);
-  if (early !== null) return early;
-  const { record } = planned.source;
-  const isPublic = record.class === 'public';
-  const isSigned = loss === 'key' && plan.typedInputs?.includes('elsewhere') !== true;
-  return whyWithdrawn(gate.ledger, {
-    migration: migrationOf(plan) ?? '',
-    key: (isPublic && gate.ledger.whereabouts.privateKeyOf(record.locator, planned.source.otherHalf)) || record,
-    listing: isPublic ? undefined : planned.source,
-    signed: isSigned ? statementIn(plan.inputs) : undefined,
-  });
-}
 
 /** A step may have waited for approvals since the item began, so the key is read again. */
 async function readNow(run: GatedRun, step: Step, key: KeyRef): Promise<KeyRecord> {

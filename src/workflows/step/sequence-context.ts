@@ -96,6 +96,7 @@ export class SequenceContext {
   #isReplaced = false;
   #isWorkLeftOut = false;
   #doubt: string | null = null;
+  #withdrawal: string | null = null;
   #whyKept: string | null = null;
   #verification: Verification | null = null;
   #recalledVerification: Verification | null = null;
@@ -334,6 +335,16 @@ export class SequenceContext {
 
   /** Says why the sequence ends as it does. People see this text in place of the message of `failure`. */
   explain(reason: string): void {
+    this.#reason = reason;
+  }
+
+  /** Says why the gate has found that the migration no longer lets the key go. Null if it has not. */
+  get withdrawal(): string | null {
+    return this.#withdrawal;
+  }
+
+  withdraw(reason: string): void {
+    this.#withdrawal = reason;
     this.#reason = reason;
   }
 

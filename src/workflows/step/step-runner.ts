@@ -203,7 +203,7 @@ async function runStep(run: StepRun, step: Step, context: SequenceContext): Prom
       const passage = await (setsAttribute(step.spec) ? passAttributeChange : passGate)(run, step, context, args);
       if (passage === null) return 'step.left-out';
       if (!('withdrawn' in passage)) return await changeDevice(run, step, context, { args, passage });
-      context.explain(passage.withdrawn);
+      context.withdraw(passage.withdrawn);
       run.observer.notice(`${context.planned && itemName(context.planned)} stays: ${passage.withdrawn}`);
       return 'step.skip';
     }

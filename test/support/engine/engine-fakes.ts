@@ -215,7 +215,7 @@ export function fakeFixture(
         ...(await environment(given)),
         plan,
         playbook,
-        ...(given.stale === undefined ? {} : { stale: given.stale }),
+        objections: new Map([...(given.stale ?? [])].map(([index, reason]) => [index, { reason }])),
       });
     },
     run: async (playbook, given) => (await whole.start(playbook, given)).result,

@@ -110,7 +110,7 @@ export async function runPlan(fixture: Fixture, plan: Plan, options: RunOptions 
       ...(await environment(fixture, playbook, devices, options)),
       plan,
       playbook,
-      ...(options.stale === undefined ? {} : { stale: options.stale }),
+      objections: new Map([...(options.stale ?? [])].map(([index, reason]) => [index, { reason }])),
     });
     options.onHandle?.(handle);
     return await handle.result;

@@ -1,37 +1,42 @@
 /** Turns the plan file of a migration into stages that may only do what the file has promised. */
 
 import { existsSync } from 'node:fs';
-import { isDeepStrictEqual } from 'node:util';
 import { restoreSalts } from '../../../plan/saved/kept-salts.ts';
 import { plansOf, readMigrationPlan } from '../../../plan/saved/migration-plan-file.ts';
 import type { Pin } from '../../../plan/saved/pin.ts';
 import { pinOf } from '../../../plan/saved/pinned-items.ts';
+import { storedListing } from '../../../plan/saved/plan-again.ts';
 import { readDecisions } from '../../../plan/selection/listed-keys.ts';
 import { isInWave, readKeyList } from '../../../plan/selection/read-key-list.ts';
 import { readClass } from '../../../plan/selection/vendor-spellings.ts';
-import { decisionFieldOf } from '../../../playbook/answers/decision-kinds.ts';
 import { inputsOf, readMigration } from '../../../playbook/migration-file.ts';
-import { bringsObjects } from '../../../playbook/stages.ts';
 import { quoted, quotedPath } from '../../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { operatorError, orError } from '../../../primitives/errors/or-error.ts';
 import { keptName } from '../../../primitives/keys/compact-record.ts';
 import { locatorName, shownName } from '../../../primitives/keys/key-record.ts';
 import { Names } from '../../../records/identity/names.ts';
+import type { Choices } from '../../../records/ledger/current-migration.ts';
 import { hasCause, SKIP_REASONS } from '../../../records/plans/causes.ts';
-import { type KeyRow, type Listing, listingJson } from '../../../records/plans/key-list.ts';
-import { type MigrationPlan, promisedItems, type SavedStage } from '../../../records/plans/migration-plan.ts';
-import { itemName, type Plan, type PlanItem, releaseItems } from '../../../records/plans/model.ts';
+import type { KeyRow, Listing } from '../../../records/plans/key-list.ts';
+import {
+  type MigrationPlan,
+  mayExpose,
+  promisedItems,
+  type SavedStage,
+} from '../../../records/plans/migration-plan.ts';
+import { type Plan, type PlanItem, releaseItems } from '../../../records/plans/model.ts';
 import { releaseField } from '../../../records/plans/release-field.ts';
 import { onlyWritesRequests } from '../../../records/plans/rewriting.ts';
-import { whyDecidedOtherwise } from '../../../workflows/step/later-edits.ts';
 import { requireOwnFolder } from '../../project/former-folder.ts';
+import { currentOf } from '../../project/read-migration.ts';
 import { pinnedPlaybook } from '../../runs/bound-playbook.ts';
+import { listingToday, whyNotChosen } from '../../runs/edited-migration.ts';
 import { expectDigest } from '../../runs/ready-run.ts';
 import { signaturesTask } from '../../status/command-tasks.ts';
 import { hasCertificateFiles } from '../certificates/certificate-stage.ts';
 import type { CheckedObject } from '../check/check-device.ts';
-import { type OpenMigration, UNLISTED } from '../progress.ts';
+import type { OpenMigration } from '../progress.ts';
 import { coverOf, standingOf, whyUnsigned } from '../signatures/plan-signatures.ts';
 import { requireKeepsKeys } from '../stages/playbook-changes.ts';
 import { keysOfUsers, sharingStage } from '../stages/sharing.ts';
@@ -39,13 +44,17 @@ import type { Explained, Stage } from '../stages/stage.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
 import type { MigrationOptions, Work } from '../work.ts';
 
-/** A list with thousands of changed rows has one cause, which the first rows show. */
-const MAX_CHANGES = 10;
 /** Stands for the step, if no step of the run waits for the signatures of the migration alone. */
 const WHOLE_PLAN = 'migration-plan';
 
 /** Has the `locatorName` of each key. */
 type KeyNames = Pick<ReadonlySet<string>, 'has'>;
+
+/** What the survey and the files of the migration say now. */
+interface Today {
+  readonly needingStage: KeyNames;
+  readonly choices: Choices;
+}
 
 export class SavedPlan {
   /** Its items are released during the survey and the check, which need the memory. */
@@ -54,6 +63,8 @@ export class SavedPlan {
   readonly #open = new Set<string>();
   readonly #pins: Pin[] = [];
   readonly #path: string;
+  /** A row can name its key by a former name. */
+  #names = new Names();
   /** The keys and rows that the plan does not have. */
   readonly appeared: Explained[] = [];
 
@@ -93,10 +104,10 @@ export class SavedPlan {
   }
 
   /**
-   * Returns today's list of keys and decisions. Rejects with `plan-outdated` if people have since changed anything
-   * on which the plan rests.
+   * Returns today's list of keys and decisions. Rejects with `plan-outdated` if people have since changed something
+   * on which all items of the plan rest.
    */
-  async currentLists({ migration, options }: Work): Promise<Pick<OpenMigration, 'list' | 'decisions'>> {
+  async currentLists({ migration }: Work): Promise<Pick<OpenMigration, 'list' | 'decisions'>> {
     const list =
       migration.keys === undefined ? undefined : await readKeyList(migration.keys, { sheet: migration.sheet });
     const { head, stages } = this.#plan;
@@ -111,47 +122,30 @@ export class SavedPlan {
       compare(`the input ${name}`, head.inputs[name], inputs[name]);
     if ((head.list === null) !== (migration.keys === undefined))
       changes.push(`${migration.file}: the list of keys was ${head.list === null ? 'added' : 'removed'}`);
-    else if (list !== undefined) for (const change of this.#changedRows(list.rows)) changes.push(change);
+    else if (list !== undefined) this.#noteNewRows(list.rows);
     const decisions = readDecisions(migration, list, new Names());
-    for (const stage of stages.filter(({ name }) => bringsObjects(name))) {
-      const run = { plan: stage.plan.head, playbook: await pinnedPlaybook(stage.plan.head, options) };
-      for (const item of promisedItems(stage)) {
-        const change = whyDecidedOtherwise(run, item, decisions);
-        if (change !== null) changes.push(`${itemName(item)}: ${change}`);
-      }
-    }
     for (const { name } of this.#plan.others) this.#open.add(name);
     for (const stage of stages) for (const name of keysOf(stage).keys()) this.#open.add(name);
     this.release();
     if (changes.length === 0) return { list: list && { ...list, wave: head.wave ?? undefined }, decisions };
-    const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
-    const lines = [`The files of the migration no longer say what ${this.#path} says; no run was started.`];
-    throw new KeyferryError('plan-outdated', [...lines, ...changes.slice(0, MAX_CHANGES), ...more].join('\n  '));
+    const message = `The files of the migration no longer say what ${this.#path} says; no run was started.`;
+    throw new KeyferryError('plan-outdated', [message, ...changes].join('\n  '));
   }
 
-  /** The place of a row does not matter, so that people can sort the list. */
-  #changedRows(rows: readonly KeyRow[]): readonly string[] {
+  #noteNewRows(rows: readonly KeyRow[]): void {
     const { head, rows: planned } = this.#plan;
     // Releases up to 0.5.0 have saved a class as the list spelled it.
     const idOf = (row: KeyRow): string => JSON.stringify([row.name, row.label, row.id, readClass(row.class ?? '')]);
-    const nameOf = ({ name, label, id }: KeyRow): string => label ?? name ?? `id ${id}`;
-    const today = new Map(rows.map((row) => [idOf(row), row]));
-    const changes = planned.flatMap((was) => {
-      const is = today.get(idOf(was));
-      today.delete(idOf(was));
-      if (is === undefined) return `${head.list} no longer has the row of ${nameOf(was)}`;
-      const [before, now] = [cellsOf(was), cellsOf(is)];
-      const cells = Object.keys({ ...before, ...now }).filter((name) => !isDeepStrictEqual(before[name], now[name]));
-      const told = cells.map((name) => `${name} was ${before[name] ?? 'empty'}, and is ${now[name] ?? 'empty'}`);
-      return told.length === 0 ? [] : `${is.place} (${nameOf(is)}): ${told.join('; ')}`;
-    });
-    for (const row of today.values())
-      if (isInWave(row, head.wave ?? undefined))
-        this.appeared.push({ label: nameOf(row), reason: 'its row is new since the plan was made' });
-    return changes;
+    const known = new Set(planned.map(idOf));
+    for (const row of rows.filter((each) => !known.has(idOf(each)) && isInWave(each, head.wave ?? undefined)))
+      this.appeared.push({
+        label: row.label ?? row.name ?? `id ${row.id}`,
+        reason: 'its row is new since the plan was made',
+      });
   }
 
-  surveyed(keys: readonly SurveyedKey[]): void {
+  surveyed(keys: readonly SurveyedKey[], _listed: unknown, names: Names): void {
+    this.#names = names;
     const named = new Set(this.appeared.map(({ label }) => label));
     // A version that was added while its run was interrupted has moved with its key.
     const untouched = keys.filter(({ record, route }) => record.versionOf === undefined || route !== 'nothing');
@@ -195,12 +189,13 @@ export class SavedPlan {
     restoreSalts(work.options.home, plansOf(again));
     this.#plan = again;
     this.#releaseRowsAndOthers();
+    const { choices } = await currentOf(work.migration, work.options, this.#names);
     const stages: Stage[] = [];
     for (const saved of this.#plan.stages) {
       const hasMoved = saved.name === 'move' && ![...keysOf(saved).keys()].some((name) => this.#open.has(name));
       const onlyAwaits = saved.awaitedKeys !== undefined && promisedItems(saved).length === 0;
       if (hasMoved || (onlyAwaits && !hasCertificateFiles(work))) releaseItems(saved.plan);
-      else if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved, needingStage));
+      else if (saved.oldKeys === undefined) stages.push(await this.#stage(work, saved, { needingStage, choices }));
     }
     this.#open.clear();
     return stages;
@@ -227,14 +222,22 @@ export class SavedPlan {
     );
   }
 
-  async #stage({ options, migration }: Work, saved: SavedStage, needingStage?: KeyNames): Promise<Stage> {
+  async #stage({ options, migration }: Work, saved: SavedStage, today?: Today): Promise<Stage> {
     const { plan, waiting, oldKeys, awaitedKeys, keysOfFiles, approvedStep = WHOLE_PLAN, ...fields } = saved;
     const { head, stages } = this.#plan;
     const playbook = await pinnedPlaybook(plan.head, options);
     requireKeepsKeys(playbook);
-    const due = this.#dueItems(saved, needingStage);
+    const due = this.#dueItems(saved, today?.needingStage);
     requireOwnFolder({ head: plan.head, items: due }, playbook, { options, migration });
-    const strict = pinOf(saved, playbook.each);
+    const [stage, promised] = [{ plan: plan.head, playbook }, promisedItems(saved)];
+    const withdrawn = new Map<string, string>();
+    for (const item of promised) {
+      const reason = today && whyNotChosen(stage, item, today.choices);
+      if (reason) withdrawn.set(item.key, reason);
+    }
+    const listingOf = (item: PlanItem): Listing =>
+      today === undefined || withdrawn.has(item.key) ? storedListing(item) : listingToday(stage, item, today.choices);
+    const strict = pinOf({ plan, promised, withdrawn, mayExpose: mayExpose(saved) }, playbook);
     const pin = oldKeys === undefined ? strict : { ...strict, objection: () => null };
     if (saved.name !== 'cut-over') this.#pins.push(pin);
     const place = { digest: head.digest, stage: stages.indexOf(saved) };
@@ -247,7 +250,7 @@ export class SavedPlan {
       // A wave takes only the files of its keys.
       keyList:
         playbook.over?.kind === 'keys'
-          ? { found: keysOf(saved) }
+          ? { found: keysOf(saved, listingOf) }
           : keysOfFiles && { found: new Map(keysOfFiles.map((name) => [name, {}])) },
       pinned: {
         pin,
@@ -277,26 +280,9 @@ async function refuseWave(name: string, options: MigrationOptions): Promise<void
   });
 }
 
-function listingOf(source: Listing): Listing {
-  const { newName, wave, columns } = source;
-  return (newName ?? wave ?? columns) === undefined ? UNLISTED : listingJson(source);
-}
-
-const keysOf = ({ plan }: SavedStage): Map<string, Listing> =>
+const keysOf = ({ plan }: SavedStage, listingOf = storedListing): Map<string, Listing> =>
   new Map(
-    plan.items.flatMap(({ source }) =>
-      source.kind === 'key' ? [[keptName(source.record.locator), listingOf(source)] as const] : [],
+    plan.items.flatMap((item) =>
+      item.source.kind === 'key' ? [[keptName(item.source.record.locator), listingOf(item)] as const] : [],
     ),
   );
-
-/** Decisions are left out, because only those count that change what a stage does. */
-const cellsOf = ({ newName, wave, columns }: KeyRow): Readonly<Record<string, string | undefined>> => ({
-  ...Object.fromEntries(
-    Object.entries(columns ?? {})
-      .filter(([title]) => decisionFieldOf(title) === undefined)
-      .map(([title, cell]) => [title.toLowerCase(), cell]),
-  ),
-  'the new label': newName?.label,
-  'the new id': newName?.id,
-  'the wave': wave,
-});

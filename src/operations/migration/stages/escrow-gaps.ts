@@ -16,11 +16,12 @@ export class EscrowGaps {
     }
   }
 
-  /** Gets each run of the stage `escrow` that has ended with failures. */
+  /** Gets each run of the stage `escrow` that has ended with failed or dropped keys. */
   async noteFailures(home: string, run: string): Promise<void> {
     await withRecord(home, run, async (record) => {
-      for await (const { item } of record.items(['failed', 'needs-attention']))
-        if (item.source.kind === 'key') this.#keys.set(locatorName(item.source.record.locator), 'has failed');
+      for await (const { item, state, error } of record.items(['failed', 'needs-attention', 'skipped']))
+        if (item.source.kind === 'key' && (state !== 'skipped' || error !== null))
+          this.#keys.set(locatorName(item.source.record.locator), 'has failed');
     });
   }
 

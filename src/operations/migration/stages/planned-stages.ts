@@ -198,13 +198,13 @@ export class PlannedStages {
 
   /**
    * Call this if the check needs none of the objects of these stages. Their blocks then hold up nothing, and become
-   * notes. A key that a plan file has promised, and that is gone, is no object of the check, and stays blocked.
+   * notes. An item that a plan file has promised, and that is dropped, stays blocked.
    */
   dropNeedlessBlocks(): readonly string[] {
     const notes: string[] = [];
     const late = this.stages.flatMap((stage) => this.#blockedByLateFiles(stage));
     for (const [stage, { status, document }] of this.#plans) {
-      if (!(bringsObjects(stage.name) || late.includes(stage)) || !isBlocked(status) || status.hasMissing) continue;
+      if (!(bringsObjects(stage.name) || late.includes(stage)) || !isBlocked(status) || status.hasDropped) continue;
       const { block, skip } = status.summary;
       const summary = { ...status.summary, block: 0, skip: skip + block };
       const reasons = [

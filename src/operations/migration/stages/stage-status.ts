@@ -13,8 +13,8 @@ export interface StageStatus {
   readonly noun: string;
   /** An item that a saved plan has promised, and that no longer exists, counts as blocked. */
   readonly summary: PlanSummary;
-  /** True if there are such items. */
-  readonly hasMissing: boolean;
+  /** True if there are such items, or promised ones on which the new plan disagrees. */
+  readonly hasDropped: boolean;
   /** True if the plan as a whole cannot run. */
   readonly isRefused: boolean;
   readonly exposesPlaintext: boolean;
@@ -35,7 +35,7 @@ export function stageStatus(stage: StageName, { head, items }: Plan, pin?: Pin):
     state: 'planned',
     noun: items[0]?.source.kind === 'file' ? 'file' : nounOf(head),
     summary: { ...head.summary, total: head.summary.total + missing, block: head.summary.block + missing },
-    hasMissing: missing > 0,
+    hasDropped: missing > 0 || items.some((item) => hasCause(item, 'dropped')),
     isRefused: head.blocks.length > 0,
     exposesPlaintext: head.exposesPlaintext,
     waitingMessages: items.filter((item) => hasCause(item, 'awaits-recipient')).length,

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { files as adapter } from '../../../../src/adapters/files/adapter.ts';
 import { changedManifest, readManifest } from '../../../../src/adapters/files/manifest.ts';
-import { compareInventory } from '../../../../src/plan/saved/compare-inventory.ts';
+import { planAgain } from '../../../../src/plan/saved/plan-again.ts';
 import type { Template } from '../../../../src/playbook/model.ts';
 import { planned } from '../../../support/playbooks/plan-making.ts';
 import {
@@ -207,13 +207,14 @@ test('every change since the plan is noticed: of a file with the same size, and 
   const rows = ['a,k,00', 'b,k,01', 'c,k,02'];
   const manifest = aManifest(`path,key,iv\n${rows.join('\n')}\n`);
   const { plan, devices, playbook } = await planOf(manifest);
-  expect((await compareInventory(plan, devices, playbook)).stale.size).toBe(0);
+  const again = () => planAgain(plan, { devices, playbook, inputs: plan.head.inputs, version: '0.0.0' });
+  expect((await again()).size).toBe(0);
   utimesSync(join(manifest, '../a'), 1, new Date('2030-01-02T03:04:05Z'));
   writeFileSync(manifest, 'path,key,iv\na,k,00\nb,k,ff\n');
-  expect([...(await compareInventory(plan, devices, playbook)).stale]).toEqual([
-    [0, 'the file was changed at 2030-01-02T03:04:05.000Z'],
-    [1, 'its row in the manifest has changed: iv'],
-    [2, 'the manifest no longer lists it'],
+  expect([...(await again())]).toEqual([
+    [0, { reason: 'the file was changed at 2030-01-02T03:04:05.000Z' }],
+    [1, { reason: 'its row in the manifest has changed: iv' }],
+    [2, { reason: 'the manifest no longer lists it' }],
   ]);
 });
 

@@ -5,9 +5,9 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { releaseKeys, type Stage } from '../../../../src/operations/migration/stages/stage.ts';
 import { pinOf } from '../../../../src/plan/saved/pinned-items.ts';
-import type { SavedStage } from '../../../../src/records/plans/migration-plan.ts';
 import { type Plan, releaseItems } from '../../../../src/records/plans/model.ts';
 import { planned } from '../../../support/playbooks/plan-making.ts';
+import { aPlaybook } from '../../../support/playbooks/plan-playbook.ts';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage: () => void = runInNewContext('gc');
@@ -18,8 +18,6 @@ async function aPlan(): Promise<Plan> {
   const { plan } = await planned({ source: { keys: [{ label: 'a', id: '01' }] } });
   return structuredClone(plan);
 }
-
-const moveStageOf = (plan: Plan): SavedStage => ({ name: 'move', waiting: [], plan });
 
 test('a released plan keeps its head, and refuses to show or copy its items', async () => {
   const plan = await aPlan();
@@ -32,7 +30,7 @@ test('a released plan keeps its head, and refuses to show or copy its items', as
 
 test('a released pin answers no question', async () => {
   const plan = await aPlan();
-  const pin = pinOf(moveStageOf(plan), []);
+  const pin = pinOf({ plan, promised: plan.items, mayExpose: false }, aPlaybook());
   expect(pin.missingFrom([])).toEqual(plan.items);
   pin.release();
   expect(() => pin.missingFrom([])).toThrow(RELEASED);
@@ -41,7 +39,7 @@ test('a released pin answers no question', async () => {
 
 test('the items leave the memory while their plan and its pin are still in use', async () => {
   const plan = await aPlan();
-  const pin = pinOf(moveStageOf(plan), []);
+  const pin = pinOf({ plan, promised: plan.items, mayExpose: false }, aPlaybook());
   const references = [new WeakRef(plan.items), ...plan.items.map((item) => new WeakRef(item))];
   pin.release();
   releaseItems(plan);

@@ -1,0 +1,41 @@
+/** Records the items that do not run, because a second plan disagrees or has found their work done. */
+
+import type { Objection } from '../../plan/saved/plan-again.ts';
+import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Entry } from '../../records/journal/entry.ts';
+import type { Journal } from '../../records/journal/journal.ts';
+import { storedReason } from '../../records/plans/causes.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
+
+const THERE = storedReason('already-there', 'the target has the planned key');
+
+export function dropError(reason: string, { migration }: PlanHead): KeyferryError {
+  const hint = migration === undefined ? 'Undo that change and retry the run, or make a new plan.' : 'Make a new plan.';
+  return new KeyferryError('key-stale', reason, { hint });
+}
+
+/** A dropped item fails, so that a retry plans it again. A stage skips it, because its migration makes a new plan. */
+export function entryOf(item: number, objection: Objection, plan: PlanHead): Extract<Entry, { kind: 'item' }> {
+  const entry = { kind: 'item', item, verification: null } as const;
+  if ('reason' in objection) {
+    const state = plan.migration === undefined ? 'failed' : 'skipped';
+    return {
+      ...entry,
+      state,
+      reason: objection.reason,
+      target: null,
+      error: dropError(objection.reason, plan).toRecord(),
+    };
+  }
+  const { key, isReplaced } = objection.copy;
+  const target = key && { device: key.device, locator: key.locator, kcv: null, ...(isReplaced && { isReplaced }) };
+  return { ...entry, state: 'skipped', reason: THERE, target, error: null };
+}
+
+/** Counts the items that a stage has dropped. They differ from other skipped items by their error. */
+export async function countDropped(journal: Journal, plan: PlanHead): Promise<number> {
+  let count = 0;
+  if (plan.migration === undefined) return count;
+  for await (const { error } of journal.items(['skipped'])) if (error !== null) count += 1;
+  return count;
+}
