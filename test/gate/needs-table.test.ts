@@ -12,6 +12,7 @@ import type { Adapter } from '../../src/device/adapter.ts';
 import { recordedConventions } from '../../src/device/migration-abilities.ts';
 import type { Answer } from '../../src/gate/answers.ts';
 import { NEED_NAMES, type NeedName } from '../../src/gate/needs.ts';
+import { KeyferryError } from '../../src/primitives/errors/keyferry-error.ts';
 import { labelHex } from '../../src/primitives/keys/key-record.ts';
 import type { Finding } from '../../src/records/ledger/findings.ts';
 import { decided } from '../support/decisions.ts';
@@ -22,6 +23,8 @@ type Cell = 'met' | '-' | 'run' | 'note' | 'says' | Finding;
 type Cells = readonly [device: Cell, receipt: Cell, of06: Cell, of05: Cell, successor: Cell, plan: Cell];
 type Change = (world: World) => unknown;
 type Row = readonly [situation: string, key: KeyKind, changes: readonly Change[], ...Cells];
+
+const NEWER_FILE = new KeyferryError('journal-newer', 'a file is new');
 
 function cellOf(answer: Answer): Cell {
   if (answer.state !== 'met') return answer.state === 'open' ? answer.finding : '-';
@@ -199,7 +202,7 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
   ],
   records: [
     ['all can be read', 'aes', [], 'met', 'met', 'met', 'met', 'met', 'met'],
-    ['one is of an unknown kind', 'aes', [inLedger({ unknownRecords: ['a file is new'] })], 'unknown-needs', 'unknown-needs', 'unknown-needs', 'unknown-needs', 'unknown-needs', 'unknown-needs'],
+    ['one is of an unknown kind', 'aes', [inLedger({ unknownRecords: [NEWER_FILE] })], 'unknown-needs', 'unknown-needs', 'unknown-needs', 'unknown-needs', 'unknown-needs', 'unknown-needs'],
   ],
   applications: [
     ['nobody has stated anything', 'aes', [], '-', '-', '-', '-', '-', '-'],

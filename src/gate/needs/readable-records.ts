@@ -6,8 +6,11 @@ import type { ObjectAtRisk } from '../at-risk.ts';
 export async function readableRecords(atRisk: ObjectAtRisk): Promise<Answer> {
   const { ledger } = atRisk.context;
   const [unknown] = ledger.unknownRecords;
-  if (unknown !== undefined)
-    return open('unknown-needs', `${unknown}, and may name something that needs it; use the keyferry that wrote it`);
+  if (unknown !== undefined) {
+    const way =
+      unknown.code === 'journal-newer' ? 'use the keyferry that wrote it' : 'keyferry overview says what to do';
+    return open('unknown-needs', `${unknown.message}, and may name something that needs it; ${way}`);
+  }
   // A mistake in a migration must not stand in the way back.
   if (atRisk.what !== 'key') return met(atRisk.stays.readableRecords());
 

@@ -24,6 +24,7 @@ import { fileError, writeWholeFile } from '../../primitives/storage/write-file.t
 import { Database } from '../../records/journal/postgres/database.ts';
 import { SharedRecords } from '../../records/journal/postgres/shared-records.ts';
 import type { RecordVersion } from '../../records/journal/shared-work.ts';
+import { wholeLines } from '../../records/ledger/ledger-file.ts';
 import {
   copyPath,
   INDEX_FORMAT,
@@ -35,7 +36,6 @@ import {
 } from '../../records/ledger/shared-folder.ts';
 
 const LOCK_WAIT_MS = 120_000;
-const NEWLINE = 0x0a;
 
 const addressPath = (home: string): string => statePath(home, 'database-address');
 
@@ -212,21 +212,4 @@ function requireIntact({ name, digest, host, home }: RecordVersion, content: Uin
   throw new KeyferryError('journal-damaged', `The shared record ${digest} from ${host}:${home} is damaged.`, {
     hint: 'Delete its row from the table keyferry.records. Then run a command with --journal on that computer.',
   });
-}
-
-/** Leaves out a last line that is still being written. Returns null for a damaged file, which its reader reports. */
-function wholeLines(bytes: Buffer): Buffer | null {
-  let head: { readonly format?: number; readonly total?: number } | undefined;
-  let [start, count] = [0, 0];
-  try {
-    for (let end = bytes.indexOf(NEWLINE); end !== -1; end = bytes.indexOf(NEWLINE, start)) {
-      const value = Object(JSON.parse(bytes.toString('utf8', start, end)));
-      if (head === undefined) head = value;
-      else count += 1;
-      start = end + 1;
-    }
-  } catch {
-    return null;
-  }
-  return head?.format !== undefined && (head.total ?? count) === count ? bytes.subarray(0, start) : null;
 }

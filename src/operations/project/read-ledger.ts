@@ -1,11 +1,12 @@
 /** Reads the ledger of a state directory. Everything that speaks about the whole migration begins here. */
 
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { FirstReadings } from '../../records/identity/first-reading.ts';
 import { Names } from '../../records/identity/names.ts';
 import { readRenames } from '../../records/identity/rename-records.ts';
 import { Ledger } from '../../records/ledger/ledger.ts';
+import { DamagedFile } from '../../records/ledger/ledger-file.ts';
 import { NO_PROJECT } from '../../records/ledger/project.ts';
 import { addRecord } from '../../records/ledger/record-facts.ts';
 import { readRecord, recordPaths, type StoredRecord, unknownFiles } from '../../records/ledger/records.ts';
@@ -49,8 +50,12 @@ export async function knownRuns(
   const ledger = new Ledger(await openProject(home, given, names), new Positions(home), names);
   ledger.others = await otherComputersOf(home);
   ledger.firstReadings = await FirstReadings.of(home);
-  const damage: KeyferryError[] = [];
-  const noteDamage = (error: unknown): undefined => void damage.push(operatorError(error));
+  // Several readers can meet one file, and it is reported once.
+  const damage = new Map<string, KeyferryError>();
+  const noteDamage = (thrown: unknown): undefined => {
+    const error = operatorError(thrown);
+    damage.set(error.message, error);
+  };
   await ledger.rowStatements.read(home, noteDamage);
   const renames = await readRenames(home, noteDamage);
   ledger.keyObjects.expect(renames);
@@ -66,22 +71,16 @@ export async function knownRuns(
     await use?.(record);
   });
   ledger.unreadable.push(...errors.keys());
-  const unreadable = unreadableRuns(errors);
-  const noteUnreadable = (error: unknown): undefined => {
-    if (!(error instanceof KeyferryError)) throw error;
-    unreadable.push(`${error.message}. ${error.hint ?? ''}`.trim());
-    if (error.code === 'journal-newer') ledger.unknownRecords.push(error.message);
-  };
-  // `unknownFiles` reports a newer record. Without these records, a key could lose its files or gain a statement.
-  for (const error of damage.filter(({ code }) => code !== 'journal-newer')) {
-    noteUnreadable(error);
-    ledger.unknownRecords.push(error.message);
-  }
   ledger.keyObjects.advanceTo();
-  for (const folder of [home, sharedFolder(home)])
-    for (const error of await unknownFiles(folder)) noteUnreadable(error);
-  const stored = await storedRecords(home, ledger, noteUnreadable);
-  for (const record of stored) await addRecord(ledger, record).catch(noteUnreadable);
+  for (const folder of [home, sharedFolder(home)]) for (const error of await unknownFiles(folder)) noteDamage(error);
+  const stored = await storedRecords(home, ledger, noteDamage);
+  for (const record of stored) await addRecord(ledger, record).catch(noteDamage);
+  const unreadable = unreadableRuns(errors);
+  for (const error of damage.values()) {
+    unreadable.push(`${error.message}. ${error.hint}`);
+    // A damaged inventory or check must not block the check that replaces it.
+    if (!(error instanceof DamagedFile && error.isWrittenAgain)) ledger.unknownRecords.push(error);
+  }
   ledger.readAgain = readerOfLaterRecords(home, ledger, new Set(stored.map(nameOfRecord)));
   ledger.finish();
   if (ledger.namesFiles) ledger.files.adapter = (await loadFileJob()).files;

@@ -3,14 +3,14 @@
  * meant a key that appeared later, so the statement does not cover such a key.
  */
 
-import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { isOtherKcv, type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
-import { ledgerPath, recordPaths, valuesIn, writeLines } from '../ledger/records.ts';
-import { sharedFolder, versionsOf } from '../ledger/shared-folder.ts';
+import { type FileForm, readHead, readLinesSync } from '../ledger/ledger-file.ts';
+import { ledgerPath, recordPaths, writeLines } from '../ledger/records.ts';
+import { ledgerNameOf, sharedFolder, versionsOf } from '../ledger/shared-folder.ts';
 import type { Names } from './names.ts';
 
 const FORMAT = STATE_RECORDS.statement.version;
@@ -56,6 +56,14 @@ interface StoredReading extends Reading {
   keys?: ReadKeys;
 }
 
+/** A file that has lost whole lines covers fewer keys, so it needs no count. */
+const READING: FileForm<StoredReading, { readonly name: string; readonly kcv?: string | null }> = {
+  isHead: ({ serial, statement, at }) => Boolean(serial && statement) && typeof at === 'number',
+  isLine: ({ name }) => typeof name === 'string',
+  length: 'uncounted',
+  remedy: 'Write the statement again in other words.',
+};
+
 /** The first readings of all statements, on this computer and on those that share its database. */
 export class FirstReadings {
   readonly #byStatement = new Map<string, StoredReading[]>();
@@ -68,8 +76,8 @@ export class FirstReadings {
     const paths = await Promise.all(folders.map((folder) => recordPaths(folder, ['statement'])));
     for (const path of paths.flat()) {
       const head = await headOf(path).catch(operatorError);
-      if (head !== undefined && !(head instanceof Error)) addTo(readings.#byStatement, head.statement, head);
-      else readings.#damaged.push(basename(path));
+      if (head instanceof Error) readings.#damaged.push(await ledgerNameOf(home, path));
+      else addTo(readings.#byStatement, head.statement, head);
     }
     return readings;
   }
@@ -77,7 +85,7 @@ export class FirstReadings {
   /** Lets a reading count that this process has just recorded. */
   async add(home: string, reading: Reading): Promise<void> {
     const head = await headOf(pathOf(home, reading));
-    if (head !== undefined) addTo(this.#byStatement, head.statement, head);
+    addTo(this.#byStatement, head.statement, head);
   }
 
   statementsAbout(serials: readonly string[]): readonly string[] {
@@ -121,22 +129,16 @@ function hasKey(reading: StoredReading, key: StatedKey, names: Names): boolean {
   });
 }
 
-async function headOf(path: string): Promise<StoredReading | undefined> {
-  for await (const head of valuesIn(path)) {
-    const { serial, statement, at, rank } = head as Partial<StoredReading>;
-    return serial && statement && at !== undefined ? { serial, statement, at, rank, path } : undefined;
-  }
-  return undefined;
+async function headOf(path: string): Promise<StoredReading> {
+  const { serial, statement, at, rank } = await readHead(path, READING);
+  return { serial, statement, at, rank, path };
 }
 
 /** A file that cannot be read shows no key, so people must write the statement again. */
 function kcvsIn(path: string): ReadKeys['kcvs'] {
   const keys = new Map<string, (string | null)[]>();
   try {
-    for (const line of readFileSync(path, 'utf8').trimEnd().split('\n')) {
-      const { name, kcv = null }: { readonly name?: string; readonly kcv?: string | null } = JSON.parse(line);
-      if (name !== undefined) addTo(keys, name, kcv);
-    }
+    for (const { name, kcv = null } of readLinesSync(path, READING)) addTo(keys, name, kcv);
   } catch {
     keys.clear();
   }

@@ -4,18 +4,20 @@
  * takes their place.
  */
 import { createHash } from 'node:crypto';
+import { basename } from 'node:path';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import { isOtherKcv, type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
-import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
+import { ledgerKindOf, STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import { pathExists } from '../../primitives/storage/write-file.ts';
+import { type FileForm, readLines } from '../ledger/ledger-file.ts';
 import {
   ledgerPath,
   type RecordHead,
   type RecordLine,
   readRecord,
   recordPaths,
-  valuesIn,
+  type StoredRecord,
   writeLines,
   writeRecord,
 } from '../ledger/records.ts';
@@ -28,6 +30,14 @@ interface ListedName {
   readonly name: string;
   readonly kcv: string | null;
 }
+
+const LISTING: FileForm<object, ListedName> = {
+  isHead: () => true,
+  isLine: ({ name }) => typeof name === 'string',
+  length: 'counted',
+  remedy:
+    'Restore this file from a backup. Without one, make sure that no deleted key had a duplicate under another name, and then delete it.',
+};
 
 /** An object under each name that it has had. */
 export interface NamedObject {
@@ -48,15 +58,15 @@ export async function replaceListing(
   // The commands that read the ledger report a damaged record.
   const earlier = (await pathExists(path)) ? await readRecord(path).catch(operatorError) : undefined;
   if (earlier !== undefined && !(earlier instanceof Error) && earlier.head.namesDigest !== namesDigest)
-    await keepNames(home, path, new Set(keys.map(({ locator }) => locatorName(locator))));
+    await keepNames(home, earlier, new Set(keys.map(({ locator }) => locatorName(locator))));
   await writeRecord(home, { ...head, namesDigest }, lines);
 }
 
-async function keepNames(home: string, path: string, present: ReadonlySet<string>): Promise<void> {
+async function keepNames(home: string, earlier: StoredRecord, present: ReadonlySet<string>): Promise<void> {
   const listed: ListedName[] = [];
   const hash = createHash('sha256');
   try {
-    for await (const each of namesIn(path)) {
+    for await (const each of namesOf(earlier)) {
       listed.push(each);
       hash.update(`${each.name} ${each.kcv}\n`);
     }
@@ -68,27 +78,36 @@ async function keepNames(home: string, path: string, present: ReadonlySet<string
   await writeLines(ledgerPath(home, 'listing', hash.digest('hex')), 'The names of the keys', head, listed);
 }
 
-async function* namesIn(path: string): AsyncIterable<ListedName> {
-  for await (const value of valuesIn(path)) {
-    const { key, name, kcv = null } = value as Partial<ListedName> & { readonly key?: Key };
-    if (key?.locator !== undefined) yield { name: locatorName(key.locator), kcv: key.kcv ?? null };
-    else if (name !== undefined) yield { name, kcv };
-  }
+async function* namesOf(record: StoredRecord): AsyncIterable<ListedName> {
+  for await (const line of record.lines())
+    if ('key' in line) yield { name: locatorName(line.key.locator), kcv: line.key.kcv ?? null };
 }
 
-/** Says for each pair whether a listing of any computer has shown both of its objects. */
+/** Maps each of the wanted names that the file has to the key check values of its keys. */
+async function kcvsIn(path: string, wanted: ReadonlySet<string>): Promise<ReadonlyMap<string, (string | null)[]>> {
+  const isListing = ledgerKindOf(basename(path)) === 'listing';
+  const kcvs = new Map<string, (string | null)[]>();
+  for await (const { name, kcv = null } of isListing ? readLines(path, LISTING) : namesOf(await readRecord(path)))
+    if (wanted.has(name)) addTo(kcvs, name, kcv);
+  return kcvs;
+}
+
+/**
+ * Says for each pair whether a listing of any computer has shown both of its objects. `onError` gets the error of each
+ * file that cannot be read. Without it, the first such error is thrown.
+ */
 export async function seenTogether(
   home: string,
   pairs: readonly (readonly [NamedObject, NamedObject])[],
+  onError?: (error: unknown) => undefined,
 ): Promise<readonly boolean[]> {
   const wanted = new Set(pairs.flat().flatMap(({ names }) => names.map(locatorName)));
   const answers = pairs.map(() => false);
   for (const folder of [home, sharedFolder(home)])
     for (const path of await recordPaths(folder, ['listing', 'inventory', 'check'])) {
-      const kcvs = new Map<string, (string | null)[]>();
-      for await (const { name, kcv } of namesIn(path)) if (wanted.has(name)) addTo(kcvs, name, kcv);
+      const kcvs = await kcvsIn(path, wanted).catch(onError);
       const shown = ({ names, kcv }: NamedObject): readonly string[] =>
-        names.map(locatorName).filter((name) => kcvs.get(name)?.some((each) => !isOtherKcv(each, kcv)));
+        names.map(locatorName).filter((name) => kcvs?.get(name)?.some((each) => !isOtherKcv(each, kcv)));
       for (const [at, [one, other]] of pairs.entries())
         answers[at] ||= shown(one).some((name) => shown(other).some((each) => each !== name));
     }

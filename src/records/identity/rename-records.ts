@@ -1,16 +1,22 @@
 /** Stores the renames that one command has proven. Older records keep the names that their keys had then. */
 
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { operatorError } from '../../primitives/errors/or-error.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
-import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from '../ledger/records.ts';
+import { type FileForm, readWhole } from '../ledger/ledger-file.ts';
+import { ledgerPath, recordPaths, writeLines } from '../ledger/records.ts';
 import { sharedFolder } from '../ledger/shared-folder.ts';
 import { withJoin } from '../upgrade/records.ts';
 import { seenTogether } from './listings.ts';
 import type { Rename } from './names.ts';
 
 const FORMAT = STATE_RECORDS.renames.version;
+
+const RENAMES: FileForm<object, Rename> = {
+  isHead: () => true,
+  isLine: ({ from, to, at }) => Boolean(from && to && at),
+  length: 'counted',
+  remedy: 'Restore this file from a backup. Without one, delete it, and give the renamed keys their former names.',
+};
 
 const nameOf = ({ from, to, at }: Rename): string => `${at} ${locatorName(from)} ${locatorName(to)}`;
 
@@ -31,8 +37,9 @@ export const hasFormerNames = async (home: string): Promise<boolean> =>
 export async function readRenames(home: string, onError: (error: unknown) => undefined): Promise<readonly Rename[]> {
   const renames = new Map<string, Rename>();
   for (const path of await pathsOf(home, ['renames']))
-    for (const rename of (await renamesIn(path).catch(onError)) ?? []) renames.set(nameOf(rename), rename);
-  const all = await withoutMistakes(home, [...renames.values()]);
+    for (const rename of (await readWhole(path, RENAMES).catch(onError))?.lines ?? [])
+      renames.set(nameOf(rename), rename);
+  const all = await withoutMistakes(home, [...renames.values()], onError);
   return withoutRepetitions(all.map(withJoin).sort((a, b) => a.at - b.at));
 }
 
@@ -48,7 +55,11 @@ function withoutRepetitions(renames: readonly Rename[]): readonly Rename[] {
 }
 
 /** Releases up to 0.7.0 have taken a key for its deleted duplicate. A listing that shows both refutes such a rename. */
-async function withoutMistakes(home: string, renames: readonly Rename[]): Promise<readonly Rename[]> {
+async function withoutMistakes(
+  home: string,
+  renames: readonly Rename[],
+  onError: (error: unknown) => undefined,
+): Promise<readonly Rename[]> {
   const vacated = new Set(renames.map(({ from }) => locatorName(from)));
   const suspects = renames.filter(({ to, displacedAt }) => displacedAt === undefined && !vacated.has(locatorName(to)));
   if (suspects.length === 0) return renames;
@@ -59,22 +70,7 @@ async function withoutMistakes(home: string, renames: readonly Rename[]): Promis
         { names: [to], kcv },
       ] as const,
   );
-  // The ledger reports a damaged listing.
-  const answers = await seenTogether(home, pairs).catch(operatorError);
-  const mistakes = new Set(answers instanceof Error ? [] : suspects.filter((_, at) => answers[at]));
+  const answers = await seenTogether(home, pairs, onError);
+  const mistakes = new Set(suspects.filter((_, at) => answers[at]));
   return renames.filter((rename) => !mistakes.has(rename));
-}
-
-async function renamesIn(path: string): Promise<readonly Rename[]> {
-  const damaged = (how: string): KeyferryError =>
-    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-      hint: 'Restore this file from a backup. Without one, delete it, and give the renamed keys their former names.',
-    });
-  const values: object[] = [];
-  for await (const value of valuesIn(path, damaged)) values.push(value);
-  const [{ format = 0, total } = {}, ...lines] = values as [{ format?: number; total?: number }?, ...Partial<Rename>[]];
-  if (format > FORMAT) throw newerRecord(path);
-  const renames = lines.filter((line): line is Rename => Boolean(line.from && line.to && line.at));
-  if (renames.length !== total) throw damaged('it lacks lines');
-  return renames;
 }

@@ -3,12 +3,12 @@
  * read it. A key that takes the name later inherits nothing. A statement with another text is a new one.
  */
 import { createHash } from 'node:crypto';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { formsOfKey } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, locatorIn, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
-import { ledgerPath, newerRecord, recordPaths, valuesIn, writeLines } from '../ledger/records.ts';
+import { type FileForm, readLines } from '../ledger/ledger-file.ts';
+import { ledgerPath, recordPaths, writeLines } from '../ledger/records.ts';
 import { sharedFolder } from '../ledger/shared-folder.ts';
 import type { Names } from './names.ts';
 
@@ -30,6 +30,14 @@ interface Binding {
   readonly kcv: string | null;
   readonly rank: number;
 }
+
+const BINDINGS: FileForm<object, Binding> = {
+  isHead: () => true,
+  isLine: ({ row, name }) => typeof row === 'string' && typeof name === 'string',
+  length: 'counted',
+  remedy:
+    'Make sure that each statement in the list of keys is true for the key that has its name now, and then delete this file.',
+};
 
 const digestOf = ({ name, text }: RowStatement): string =>
   createHash('sha256')
@@ -95,19 +103,6 @@ export class RowStatements {
   }
 
   async #readFile(path: string): Promise<void> {
-    const damaged = (how: string): KeyferryError =>
-      new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-        hint: 'Make sure that each statement in the list of keys is true for the key that has its name now, and then delete this file.',
-      });
-    let head: { readonly format?: number; readonly total?: number } | undefined;
-    let count = 0;
-    for await (const value of valuesIn(path, damaged)) {
-      head ??= value;
-      if ((head.format ?? 0) > FORMAT) throw newerRecord(path);
-      if (!('row' in value && 'name' in value)) continue;
-      addTo(this.#byRow, (value as Binding).row, value as Binding);
-      count += 1;
-    }
-    if (count !== head?.total) throw damaged('it lacks lines');
+    for await (const binding of readLines(path, BINDINGS)) addTo(this.#byRow, binding.row, binding);
   }
 }

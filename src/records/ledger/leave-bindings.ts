@@ -9,14 +9,14 @@
 
 import { createHash } from 'node:crypto';
 import { type BoundDevice, isPublicObject, type OtherObject } from '../../device/adapter.ts';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import { type Content, contentsOfObject, type Seal } from './content-seals.ts';
 import type { Justification } from './entry.ts';
 import { formsOfObject, type LeaveList, type NamedObject, type NamingRow } from './leave-list.ts';
 import { typesOf } from './leave-types.ts';
-import { ledgerPath, valuesIn, writeLines } from './records.ts';
+import { type FileForm, readWhole } from './ledger-file.ts';
+import { ledgerPath, writeLines } from './records.ts';
 import { versionsOf } from './shared-folder.ts';
 
 const FORMAT = STATE_RECORDS.decisions.version;
@@ -176,29 +176,18 @@ export class LeaveBindings {
   }
 }
 
+const BINDINGS: FileForm<{ readonly salt: string }, Binding> = {
+  isHead: ({ salt }) => typeof salt === 'string',
+  isLine: ({ row, object, method, tag }) => [row, object, method, tag].every((field) => typeof field === 'string'),
+  length: 'counted',
+  remedy:
+    'Make sure that the objects in the list for leave may still stay behind. Then delete this file, and check again.',
+};
+
 async function readBindings(path: string): Promise<BindingFile> {
-  const damaged = (how: string): KeyferryError =>
-    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-      hint: 'Make sure that the objects in the list for leave may still stay behind. Then delete this file, and check again.',
-    });
-  const [rows, bindings] = [new Set<string>(), new Map<string, Binding[]>()];
-  let head: { readonly format?: unknown; readonly salt?: unknown; readonly total?: unknown } | undefined;
-  let count = 0;
-  for await (const value of valuesIn(path, damaged)) {
-    if (head === undefined) {
-      head = value;
-      if (Number(head.format) > FORMAT)
-        throw new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
-      continue;
-    }
-    const binding = value as Binding;
-    const { row, object, method, tag } = binding;
-    if ([row, object, method, tag].every((field) => typeof field === 'string')) count += 1;
-    rows.add(row);
-    addTo(bindings, `${row}/${object}`, binding);
-  }
-  if (typeof head?.salt !== 'string' || head.total !== count) throw damaged('it is not complete');
-  return { path, salt: head.salt, rows, bindings };
+  const { head, lines } = await readWhole(path, BINDINGS);
+  const bindings = groupBy(lines, ({ row, object }) => `${row}/${object}`);
+  return { path, salt: head.salt, rows: new Set(lines.map(({ row }) => row)), bindings };
 }
 
 /**

@@ -101,8 +101,8 @@ export interface SharedRecords {
 export class Ledger {
   /** Runs whose journals cannot be read. What they did is not known here. */
   readonly unreadable: string[] = [];
-  /** A sentence for each record of an unknown kind or a newer version. Such a record blocks the gate. */
-  readonly unknownRecords: string[] = [];
+  /** The error of each record that is damaged, of an unknown kind or of a newer version. It blocks the gate. */
+  readonly unknownRecords: KeyferryError[] = [];
   readonly folders = new Folders();
   readonly files = new ListedFiles();
   readonly devices = new Map<string, ReadDevice>();

@@ -2,14 +2,13 @@
  * Stores what keyferry has seen on a whole device, in the folder `ledger/` of the state directory. For each device,
  * only the newest inventory of a run and the newest result of a check are kept. All refusals and cut-overs are kept. A
  * refusal lists the keys whose copies a blocked run has found lost, or has the facts of pair-proofs.ts or
- * found-copies.ts. A cut-over lists the keys whose applications have changed to the successors. The first line of a
- * file is its head, and each further line is one object, both as JSON.
+ * found-copies.ts. A cut-over lists the keys whose applications have changed to the successors. Each line after
+ * the head of a file is one object.
  */
 
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { OtherObject } from '../../device/adapter.ts';
 import type { PairProof } from '../../device/proof/own-public-key.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -37,6 +36,7 @@ import { workedIn } from '../upgrade/records.ts';
 import type { Justification, KeyView } from './entry.ts';
 import type { NamedDevice } from './facts.ts';
 import { FINDINGS, type Finding } from './findings.ts';
+import { type FileForm, readHead, readLines } from './ledger-file.ts';
 
 const FORMAT = STATE_RECORDS.check.version;
 const KINDS = ['inventory', 'check', 'refusal', 'cut-over'] as const;
@@ -160,7 +160,7 @@ export async function writeRecord(
   const subject =
     head.kind === 'refusal' || head.kind === 'cut-over' ? `${head.device.serial}/${head.at}` : head.device.serial;
   const path = ledgerPath(home, head.kind, subject + part);
-  if ((await pathExists(path)) && (await hasNewerHead(path))) return;
+  if ((await pathExists(path)) && (await errorIfNewer(path)) !== undefined) return;
   await writeLines(
     path,
     `The ${head.kind} of ${head.device.name}`,
@@ -230,77 +230,55 @@ export async function unknownFiles(home: string): Promise<readonly KeyferryError
     if (isAmong(KINDS, kind)) continue;
     if (!isAmong(EXCHANGED_KINDS, kind))
       errors.push(new KeyferryError('journal-newer', `${path} is a kind of record that this keyferry does not know`));
-    else if (await hasNewerHead(path)) errors.push(newerRecord(path));
+    else errors.push(...[(await errorIfNewer(path)) ?? []].flat());
   }
   return errors;
 }
 
-function isNewer({ format, kind }: { readonly format?: unknown; readonly kind?: unknown }): boolean {
-  return (typeof format === 'number' && format > FORMAT) || (kind !== undefined && !isAmong(KINDS, kind));
+type StoredLine = RecordLine & { readonly key?: Partial<KeyView>; readonly other?: object };
+
+const RECORD: FileForm<RecordHead, StoredLine> = {
+  isHead: ({ kind, device, others }) =>
+    kind !== undefined && typeof device?.serial === 'string' && Array.isArray(others),
+  isLine: ({ key, other }) => Boolean(other) || Boolean(key?.locator && key.uses !== undefined),
+  hasUnknownWord: ({ kind, result }) =>
+    (kind !== undefined && !isAmong(KINDS, kind)) ||
+    (result !== undefined && !Object.hasOwn(FINDINGS, result?.finding)),
+  length: 'counted',
+  remedy: 'Delete this file. The next run or check writes it again.',
+  isWrittenAgain: true,
+};
+
+/** No command writes a refusal or a cut-over again by itself. */
+function formOf(path: string): typeof RECORD {
+  const kind = ledgerKindOf(basename(path));
+  if (kind !== 'refusal' && kind !== 'cut-over') return RECORD;
+  const command = kind === 'refusal' ? 'keyferry check' : 'keyferry migrate --cut-over';
+  const remedy = `Restore this file from a backup. Without one, delete it, and run: ${command}`;
+  return { ...RECORD, remedy, isWrittenAgain: false };
 }
 
-/** The reader of a damaged file reports the damage. */
-async function hasNewerHead(path: string): Promise<boolean> {
-  try {
-    for await (const head of valuesIn(path)) return isNewer(head);
-  } catch (error) {
-    operatorError(error);
-  }
-  return false;
+/** Works for a file of any kind, and leaves all other errors to the reader of that kind. */
+async function errorIfNewer(path: string): Promise<KeyferryError | undefined> {
+  const error = await readHead(path, RECORD).then(() => undefined, operatorError);
+  return error?.code === 'journal-newer' ? error : undefined;
 }
-
-export const newerRecord = (path: string): KeyferryError =>
-  new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
 
 /** Rejects with `journal-damaged` or `journal-newer`. `lines` does so too. */
 export async function readRecord(path: string): Promise<StoredRecord> {
-  for await (const first of valuesIn(path)) {
-    const head = first as RecordHead & { readonly format?: unknown };
-    if (isNewer(head)) throw newerRecord(path);
-    if (head.format !== FORMAT || typeof head.device?.serial !== 'string' || !Array.isArray(head.others)) break;
-    return { head: { ...head, position: positionIn(head.position) }, lines: () => linesOf(path, head) };
-  }
-  throw damaged(path, 'its first line is not the head of a record');
+  const head = await readHead(path, formOf(path));
+  return { head: { ...head, position: positionIn(head.position) }, lines: () => linesOf(path, head) };
 }
 
 async function* linesOf(path: string, { total, hasCauses }: RecordHead): AsyncIterable<RecordLine> {
-  let count = -1;
-  for await (const value of valuesIn(path)) {
-    count += 1;
-    if (count === 0) continue;
-    const { key, other } = value as { readonly key?: Partial<KeyView>; readonly other?: object };
-    if (other === undefined && (key?.locator === undefined || key.uses === undefined))
-      throw damaged(path, `line ${count + 1} is not an object`);
-    const line = value as RecordLine;
-    if (line.result !== undefined && !Object.hasOwn(FINDINGS, line.result.finding)) throw newerRecord(path);
+  // Another command can have replaced the file since its head was read.
+  const isHead = (head: Partial<RecordHead>): boolean => head.total === total;
+  for await (const line of readLines(path, { ...formOf(path), isHead })) {
     if (line.result !== undefined && !hasCauses) Object.assign(line.result, { cause: causeOfCheck(line.result) });
-    if ('workedAt' in value) Object.assign(line, { worked: workedIn(value as object) });
+    if ('workedAt' in line) Object.assign(line, { worked: workedIn(line as object) });
     yield line;
   }
-  if (count !== total) throw damaged(path, `it has ${count} of ${total} objects`);
 }
-
-/** Does not use node:readline, because that also ends lines at U+2028, which can be part of a name. */
-export async function* valuesIn(
-  path: string,
-  damage = (how: string): KeyferryError => damaged(path, how),
-): AsyncIterable<object> {
-  let rest = '';
-  try {
-    for await (const block of createReadStream(path, 'utf8')) {
-      const lines = `${rest}${block}`.split('\n');
-      rest = lines.pop() ?? '';
-      for (const line of lines) yield Object(JSON.parse(line));
-    }
-  } catch (error) {
-    throw error instanceof SyntaxError ? damage('a line is not JSON') : fileError(error, `${path} cannot be read`);
-  }
-}
-
-const damaged = (path: string, how: string): KeyferryError =>
-  new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-    hint: 'Delete this file. The next run or check writes it again.',
-  });
 
 /** The grounds of "can go", or of a destruction. keyferry has tried no application for any of them. */
 export interface Grounds {

@@ -1,17 +1,16 @@
 /**
  * The folder `shared/` of a state directory has the address of its database, and a copy of the records that all
  * computers have put there. A state directory that has never used a database lacks this folder.
- * session/project/exchange-records.ts fills it.
+ * operations/project/exchange-records.ts fills it.
  */
 
 import { existsSync, realpathSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { operatorError } from '../../primitives/errors/or-error.ts';
 import { isPerComputer, STATE_RECORDS, stateFolder, statePath } from '../../primitives/storage/state-records.ts';
-import { fileError } from '../../primitives/storage/write-file.ts';
 import type { RecordVersion } from '../journal/shared-work.ts';
+import { type FileForm, readWhole } from './ledger-file.ts';
 
 export const INDEX_FORMAT = STATE_RECORDS['shared-index'].version;
 
@@ -20,6 +19,14 @@ export interface SharedIndex {
   /** Maps the name of each file in `ledger/` to its version. `stamp` changes when the file is written. */
   readonly own: Readonly<Record<string, { readonly digest: string; readonly stamp: string }>>;
 }
+
+const INDEX: FileForm<SharedIndex, never> = {
+  version: INDEX_FORMAT,
+  isHead: ({ versions, own }) => Array.isArray(versions) && Boolean(own),
+  isLine: () => false,
+  length: 'uncounted',
+  remedy: 'Delete this file. The next command with --journal writes it again.',
+};
 
 export const sharedFolder = (home: string): string => stateFolder(home, 'shared-index');
 export const isShared = (home: string): boolean => existsSync(sharedFolder(home));
@@ -42,17 +49,8 @@ export function isInheritedCheck(home: string, version: RecordVersion): boolean 
 export async function readIndex(home: string): Promise<SharedIndex> {
   const path = indexPath(home);
   if (!existsSync(path)) return { versions: [], own: {} };
-  try {
-    const { format, versions, own } = Object(JSON.parse(await readFile(path, 'utf8')));
-    if (format > INDEX_FORMAT)
-      throw new KeyferryError('journal-newer', `${path} was written by a newer version of keyferry`);
-    if (Array.isArray(versions) && own) return { versions, own };
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw fileError(error, `${path} cannot be read`);
-  }
-  throw new KeyferryError('journal-damaged', `${path} is damaged`, {
-    hint: 'Delete this file. The next command with --journal writes it again.',
-  });
+  const { versions, own } = (await readWhole(path, INDEX)).head;
+  return { versions, own };
 }
 
 /** Returns the path of a file of the ledger if it exists, and then the paths of its versions from other computers. */
@@ -61,4 +59,12 @@ export async function versionsOf(home: string, path: string): Promise<readonly s
   const name = basename(path);
   const others = versions.filter((each) => each.name === name && !each.isReplaced && each.digest !== own[name]?.digest);
   return [...(existsSync(path) ? [path] : []), ...others.map((version) => copyPath(home, version))];
+}
+
+/** Returns the name that a file, or the copy of one of its versions, has in the folder `ledger/`. */
+export async function ledgerNameOf(home: string, path: string): Promise<string> {
+  // other-computers.ts reports a damaged index, and the gate then blocks.
+  const index = await readIndex(home).catch(operatorError);
+  const version = index instanceof Error ? undefined : index.versions.find((each) => copyPath(home, each) === path);
+  return version?.name ?? basename(path);
 }

@@ -8,12 +8,12 @@
 
 import { appendFile, readFile, truncate } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import { withLock } from '../../primitives/storage/lock.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import { fileError, pathExists } from '../../primitives/storage/write-file.ts';
-import { createLedgerFolder, ledgerPath, valuesIn, writeLines } from './records.ts';
+import { type FileForm, readLines } from './ledger-file.ts';
+import { createLedgerFolder, ledgerPath, writeLines } from './records.ts';
 import { versionsOf } from './shared-folder.ts';
 
 const FORMAT = STATE_RECORDS.statement.version;
@@ -50,19 +50,12 @@ function subjectsOf({ text, name, old }: Line): readonly string[] {
   return subjects;
 }
 
-async function* linesIn(path: string): AsyncIterable<Line> {
-  const damaged = (how: string): KeyferryError =>
-    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-      hint: 'Make sure that each statement about trust is true for the present successor, and then delete this file.',
-    });
-  let hasHead = false;
-  for await (const value of valuesIn(path, damaged)) {
-    if ('format' in value) hasHead = true;
-    else if ('old' in value && 'successor' in value) yield value as Line;
-    else throw damaged('a line names no keys');
-  }
-  if (!hasHead) throw damaged('it has no head');
-}
+const TRUST: FileForm<object, Line> = {
+  isHead: (head) => Object.keys(head).join() === 'format',
+  isLine: ({ old, successor }) => Boolean(old && successor),
+  length: 'growing',
+  remedy: 'Make sure that each statement about trust is true for the present successor, and then delete this file.',
+};
 
 export class TrustRecord {
   readonly #path: string;
@@ -85,7 +78,7 @@ export class TrustRecord {
     };
     await withLock(lock, () => record.#read());
     for (const path of await versionsOf(home, record.#path))
-      for await (const line of path === record.#path ? [] : linesIn(path))
+      for await (const line of path === record.#path ? [] : readLines(path, TRUST))
         for (const subject of subjectsOf(line)) addTo(record.#elsewhere, subject, line);
     return record;
   }
@@ -116,7 +109,7 @@ export class TrustRecord {
   async #read(): Promise<void> {
     const path = this.#path;
     if (!(await pathExists(path))) return await writeLines(path, WHAT, { format: FORMAT }, []);
-    for await (const line of linesIn(path)) this.#add(line);
+    for await (const line of readLines(path, TRUST)) this.#add(line);
     // A crash or a full disk can cut off the last line. Its statement has not counted then.
     const bytes = await readFile(path);
     const end = bytes.lastIndexOf('\n') + 1;

@@ -8,12 +8,12 @@
 
 import { dirname } from 'node:path';
 import type { LoggedUse, LogMark, LogsUse } from '../../device/abilities.ts';
-import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import { withLock } from '../../primitives/storage/lock.ts';
 import { STATE_RECORDS } from '../../primitives/storage/state-records.ts';
 import type { LoggedStatement } from './facts.ts';
-import { createLedgerFolder, ledgerPath, newerRecord, valuesIn, writeLines } from './records.ts';
+import { type FileForm, readWhole } from './ledger-file.ts';
+import { createLedgerFolder, ledgerPath, writeLines } from './records.ts';
 import { versionsOf } from './shared-folder.ts';
 
 const FORMAT = STATE_RECORDS.usage.version;
@@ -43,6 +43,15 @@ export interface UsageRecord extends Positioned {
   /** The newest use of each key by another login. */
   readonly uses: readonly RecordedUse[];
 }
+
+/** The head is the whole record. */
+const USAGE: FileForm<UsageRecord, never> = {
+  isHead: ({ position, uses }) => typeof position === 'number' && Array.isArray(uses),
+  isLine: () => false,
+  length: 'uncounted',
+  remedy:
+    'This file had what an audit log has shown. Delete it, roll back step 2 of the retirement, and take that step again.',
+};
 
 interface Reading {
   /** A use that the gate has just reported. */
@@ -90,7 +99,7 @@ export async function recordUsage(
 
 async function recordsOf(home: string, serials: readonly string[]): Promise<readonly UsageRecord[]> {
   const paths = await Promise.all(serials.map((serial) => versionsOf(home, ledgerPath(home, 'usage', serial))));
-  return await Promise.all(paths.flat().map(readUsage));
+  return await Promise.all(paths.flat().map(async (path) => (await readWhole(path, USAGE)).head));
 }
 
 /** The new device has a log of its own, and nobody has read the last entries of the former one. */
@@ -112,19 +121,6 @@ function merged(records: readonly UsageRecord[]): UsageRecord | undefined {
   const uses = records.flatMap((record) => record.uses).sort((a, b) => byPosition(a, b) || reported(a) - reported(b));
   const position = Math.max(...records.map((record) => record.position));
   return { ...newest, position, gap: gaps.at(-1) ?? null, limit: limits.at(-1) ?? null, uses };
-}
-
-async function readUsage(path: string): Promise<UsageRecord> {
-  const damaged = (how: string): KeyferryError =>
-    new KeyferryError('journal-damaged', `${path} is damaged: ${how}`, {
-      hint: 'This file had what an audit log has shown. Delete it, roll back step 2 of the retirement, and take that step again.',
-    });
-  for await (const head of valuesIn(path, damaged)) {
-    const { format, ...record } = head as UsageRecord & { readonly format?: unknown };
-    if (typeof format === 'number' && format > FORMAT) throw newerRecord(path);
-    if (format === FORMAT && typeof record.position === 'number' && Array.isArray(record.uses)) return record;
-  }
-  throw damaged('it is not the record of an audit log');
 }
 
 /** Returns the uses since the first of these statements. */

@@ -129,10 +129,10 @@ export function checkReport(
   const open = groups.reduce((sum, group) => sum + (group.mayGo ? 0 : group.rows.length), 0);
   const problems = [
     ...unreadable.map((run) => `Run ${run} cannot be read, and may know something that needs ${old}.`),
-    ...unknownRecords.map(
-      (fact) =>
-        `${fact}, and may name something that needs ${old}. This check was not recorded. Repeat it with the keyferry that wrote that file.`,
-    ),
+    ...unknownRecords.map(({ code, message, hint }) => {
+      const way = code === 'journal-newer' ? 'Repeat it with the keyferry that wrote that file.' : hint;
+      return `${message}, and may name something that needs ${old}. This check was not recorded. ${way}`;
+    }),
   ];
   const canGo = open === 0 && problems.length === 0;
   const hidden = objects.filter(({ finding }) => finding === 'hidden');
