@@ -9,10 +9,11 @@ export interface DeviceKind {
   readonly extends?: string | undefined;
 }
 
-const PKCS11_ADAPTERS: readonly string[] = ['pkcs11', 'luna-classic', 'cloudhsm', 'parcel'];
+/** The adapters of keyferry whose devices have a PKCS#11 module. */
+export const PKCS11_ADAPTERS: readonly string[] = ['pkcs11', 'luna-classic', 'cloudhsm'];
 
 const isToken = ({ adapter, extends: base }: DeviceKind): boolean =>
-  base === 'pkcs11' || PKCS11_ADAPTERS.includes(adapter);
+  base === 'pkcs11' || adapter === 'parcel' || PKCS11_ADAPTERS.includes(adapter);
 
 /** True if `retire` can take the uses of a key away. On other devices, an old key works until it is deleted. */
 export const canSwitchOffKeys = (device: DeviceKind): boolean => isToken(device);

@@ -1,13 +1,11 @@
 /** Gives the PKCS#11 URI (RFC 7512) by which applications find a key on its new device. */
+import { PKCS11_ADAPTERS } from '../../device/migration-abilities.ts';
 import { withoutTag } from '../../device/serial-numbers.ts';
 import { pkcs11Uri } from '../../primitives/encoding/pkcs11-uri.ts';
 import { type KeyClass, type Locator, labelText } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import type { PlanDevice, PlanHead } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
-
-/** Plans record only the name of an adapter, and a report must work without loading it. */
-const PKCS11_ADAPTERS = ['pkcs11', 'luna-classic', 'cloudhsm'];
 
 const TYPES: Readonly<Record<KeyClass, string>> = {
   secret: 'secret-key',
