@@ -36,7 +36,7 @@ import { wholeListOf } from '../runs/ready-run.ts';
 import type { Follow } from '../runs/start-run.ts';
 import { isOver } from '../status/run-record.ts';
 import { hasCorrectedRows, hasTouchedFiles } from './stages/outdated-run.ts';
-import { playbookOf } from './stages/playbook-changes.ts';
+import { declaredInputsOf, playbookOf } from './stages/playbook-changes.ts';
 import { givenInputs } from './stages/stage.ts';
 import type { MigrationOptions, Work } from './work.ts';
 
@@ -119,8 +119,7 @@ async function requireUsedInputs(work: Work, routes: typeof ROUTES): Promise<voi
   const firstUnused = (): string | undefined => given.find((name) => name === 'prefix' || !used.has(name));
   if (firstUnused() === undefined && migration.playbooks === undefined) return;
   const read = async (stage: StageName, shipped?: string): Promise<void> => {
-    const { inputs } = await playbookOf(work, stage, shipped);
-    for (const [name, spec] of Object.entries(inputs)) {
+    for (const [name, spec] of await declaredInputsOf(work, stage, shipped)) {
       if (name === STAGES[stage].sets) continue;
       const text = texts[name];
       if (text === undefined || readInput(text, spec, undefined) !== undefined) used.add(name);

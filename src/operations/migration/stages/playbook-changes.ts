@@ -1,15 +1,19 @@
 /** Chooses the playbook of a stage, and has all changes that a migration makes to it. */
 
+import { fileURLToPath } from 'node:url';
 import type { DeviceSettings } from '../../../device/adapter.ts';
 import { canSwitchOffKeys } from '../../../device/migration-abilities.ts';
 import { deletesSource } from '../../../plan/steps/routes.ts';
 import { actionsOf } from '../../../playbook/actions.ts';
-import type { Json, Playbook, Step } from '../../../playbook/model.ts';
+import { readInputs } from '../../../playbook/declared-inputs.ts';
+import type { InputSpec, Json, Playbook, Step } from '../../../playbook/model.ts';
 import { parsePlaybookDocument } from '../../../playbook/parse-playbook.ts';
+import { fieldOf, Problems } from '../../../playbook/source-tree.ts';
 import { bringsObjects, isRetiring, STAGES, type StageName } from '../../../playbook/stages.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { editedCopies, readPlaybook } from '../../project/named-playbook.ts';
-import { adaptersNamed } from '../../project/read-devices.ts';
+import { packagedPlaybook } from '../../project/package-files.ts';
+import { adaptersNamed, treeOf } from '../../project/read-devices.ts';
 import type { Work } from '../work.ts';
 import type { StagePlaybook } from './stage.ts';
 
@@ -32,6 +36,23 @@ export async function playbookOf(
   if (!isRetiring(stage)) requireKeepsKeys(playbook);
   const isLenient = bringsObjects(stage) && playbook.file?.isShipped === true;
   return await withApproval(work, isLenient ? await withStopForMany(work, playbook) : playbook);
+}
+
+/**
+ * Returns the inputs that the playbook of a stage declares. A playbook of the package is not compiled for that, because
+ * its actions would load jobs that the migration may never need. A playbook of the operator is checked in full, so that
+ * a mistake in it stops the migration before the first stage.
+ */
+export async function declaredInputsOf(
+  work: Work,
+  stage: StageName,
+  usual: string = STAGES[stage].playbook,
+): Promise<readonly (readonly [string, InputSpec])[]> {
+  const isOwn = work.migration.playbooks?.[stage] !== undefined || (await editedCopies(usual, work.options)).length > 0;
+  const shipped = isOwn ? undefined : treeOf(fileURLToPath(packagedPlaybook(`${usual}.yaml`)));
+  if (shipped === undefined) return Object.entries((await playbookOf(work, stage, usual)).inputs);
+  const inputs = [...readInputs(fieldOf(shipped, 'inputs'), new Problems())];
+  return inputs.filter((input): input is [string, InputSpec] => input[1] !== null);
 }
 
 /**
