@@ -327,8 +327,10 @@ export interface Adapter extends AdapterSpec {
    * Writes the actions as commands of the vendor's tools. Absent: keyferry knows no such tool, and a runbook says so.
    */
   readonly runbook?: RunbookWriter;
-  /** Set if `actions` has only the actions of a move. Returns all actions, and the writer of runbooks. */
-  loadJobs?(): Promise<Pick<Adapter, 'actions' | 'runbook'>>;
+  /** Set if `actions` has only the actions of a move. Returns all actions. */
+  loadJobs?(): Promise<Pick<Adapter, 'actions'>>;
+  /** Takes the place of `runbook`, so that no run loads the writer. */
+  loadRunbook?(): Promise<RunbookWriter>;
 }
 
 /** A checked entry of the devices file. Secrets are still references. */

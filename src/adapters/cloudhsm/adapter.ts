@@ -4,7 +4,7 @@
  */
 import type { Adapter } from '../../device/adapter.ts';
 import { MOVE_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
-import { jobsWith } from '../pkcs11/load-jobs.ts';
+import { loadAllActions } from '../pkcs11/load-jobs.ts';
 import { NATIVE_DRIVER, openNative, startHostAhead } from '../pkcs11/native-driver.ts';
 import { ADMIN_ACTION_SPECS } from './admin/actions/actions.ts';
 import { NATIVE_ADMIN_FIELDS, rememberingSecrets, withNativeAdministration } from './admin/settings.ts';
@@ -28,10 +28,8 @@ export const cloudhsm: Adapter = {
     },
   },
   actions: MOVE_ACTION_SPECS,
-  async loadJobs() {
-    const jobs = await jobsWith(import('./runbook/runbook.ts').then(({ CLOUDHSM_RUNBOOK }) => CLOUDHSM_RUNBOOK));
-    return { ...jobs, actions: { ...jobs.actions, ...ADMIN_ACTION_SPECS } };
-  },
+  loadJobs: async () => ({ actions: { ...(await loadAllActions()).actions, ...ADMIN_ACTION_SPECS } }),
+  loadRunbook: async () => (await import('./runbook/runbook.ts')).CLOUDHSM_RUNBOOK,
   // AWS CloudHSM User Guide, "Replicate a key with CloudHSM CLI".
   cloning: {
     condition: 'both clusters were created from one backup, and the owner of the key and its other users exist on both',

@@ -4,7 +4,7 @@
  */
 import type { Adapter } from '../../device/adapter.ts';
 import { MOVE_ACTION_SPECS } from '../pkcs11/actions/actions.ts';
-import { jobsWith } from '../pkcs11/load-jobs.ts';
+import { loadAllActions } from '../pkcs11/load-jobs.ts';
 import { nativeDriver } from '../pkcs11/native-driver.ts';
 import { LUNA_CLASSIC_PROFILE } from './profile.ts';
 
@@ -15,7 +15,8 @@ export const lunaClassic: Adapter = {
   provides: ['key-source', 'key-target', 'key-holder', 'key-store', 'key-generator', 'kek-holder'],
   drivers: { pkcs11: nativeDriver(LUNA_CLASSIC_PROFILE) },
   actions: MOVE_ACTION_SPECS,
-  loadJobs: () => jobsWith(import('./runbook.ts').then(({ LUNA_RUNBOOK }) => LUNA_RUNBOOK)),
+  loadJobs: loadAllActions,
+  loadRunbook: async () => (await import('./runbook.ts')).LUNA_RUNBOOK,
   cloning: {
     condition: 'both partitions are in the same cloning domain and allow cloning',
     command: 'partition clone -objects HANDLE -slot TARGET (in lunacm)',

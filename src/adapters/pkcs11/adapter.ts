@@ -6,7 +6,7 @@
 import type { Adapter } from '../../device/adapter.ts';
 import { MOVE_ACTION_SPECS } from './actions/actions.ts';
 import type { ListedToken, ModuleToList } from './host/list-tokens.ts';
-import { jobsWith } from './load-jobs.ts';
+import { loadAllActions } from './load-jobs.ts';
 import { CKG, CKM, LUNA_CKM } from './module/constants.ts';
 import { nativeDriver } from './native-driver.ts';
 import { oaepRule, type Pkcs11Profile } from './profile.ts';
@@ -54,7 +54,8 @@ export const pkcs11: Adapter = {
   provides: ['key-source', 'key-target', 'key-holder', 'key-store', 'key-generator', 'kek-holder'],
   drivers: { pkcs11: nativeDriver(NEUTRAL_PROFILE) },
   actions: MOVE_ACTION_SPECS,
-  loadJobs: () => jobsWith(import('./runbook/in-words.ts').then(({ inWords }) => inWords)),
+  loadJobs: loadAllActions,
+  loadRunbook: async () => (await import('./runbook/in-words.ts')).inWords,
 };
 
 export const tokensOfModule = async (module: ModuleToList): Promise<readonly ListedToken[]> =>

@@ -1,6 +1,5 @@
 /** Loads the jobs of PKCS#11 devices. No other file of the core imports the folder jobs. */
 import type { Adapter } from '../../device/adapter.ts';
-import type { RunbookWriter } from '../../device/runbook.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 
 type Jobs = typeof import('./jobs/jobs.ts');
@@ -28,10 +27,9 @@ export function loadJobs(): Promise<Jobs> {
   return jobs;
 }
 
-/** Returns the parts that complete the adapter of a PKCS#11 device. */
-export async function jobsWith(writer: Promise<RunbookWriter>): Promise<Pick<Adapter, 'actions' | 'runbook'>> {
-  const [{ PKCS11_ACTION_SPECS: actions }, runbook] = await Promise.all([loadJobs(), writer.catch(notLoaded)]);
-  return { actions, runbook };
+/** Returns the actions that complete the adapter of a PKCS#11 device. */
+export async function loadAllActions(): Promise<Pick<Adapter, 'actions'>> {
+  return { actions: (await loadJobs()).PKCS11_ACTION_SPECS };
 }
 
 function notLoaded(cause: unknown): never {

@@ -80,10 +80,14 @@ async function load(name: string, { real, simulated }: Loaders, { actions, simul
   return await withJobs({ ...adapter, drivers }, actions);
 }
 
-/** Adds the jobs to the adapter, unless `actions` lists only actions of a move. Rejects with `adapter-not-loaded`. */
+/**
+ * Adds the jobs to the adapter, unless `actions` lists only actions of a move. Without `actions`, it also adds the
+ * writer of runbooks. Rejects with `adapter-not-loaded` if the jobs are missing.
+ */
 export async function withJobs(adapter: Adapter, actions?: Needs['actions']): Promise<Adapter> {
   const jobs = actions === undefined || namesJob(adapter, actions) ? await adapter.loadJobs?.() : undefined;
-  return jobs === undefined ? adapter : { ...adapter, ...jobs };
+  const runbook = actions === undefined ? await adapter.loadRunbook?.() : undefined;
+  return jobs === undefined && runbook === undefined ? adapter : { ...adapter, ...jobs, ...(runbook && { runbook }) };
 }
 
 /**
