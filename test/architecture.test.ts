@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { files as adapter } from '../src/adapters/files/adapter.ts';
 import { BUILT_IN_ROLES, builtInSpecs } from '../src/device/built-in/built-ins.ts';
 import { STATE_KINDS, stateRecord } from '../src/primitives/storage/state-records.ts';
-import { checkBorder, GATEWAYS } from './support/repository/core-border.ts';
+import { checkBorder, GATEWAYS, RETIREMENT_HEADING, strangersInRetirement } from './support/repository/core-border.ts';
 import {
   type ArchitectureExceptions,
   checkCommentWidths,
@@ -56,7 +56,9 @@ function sources(folder: string): Map<string, string> {
 }
 
 const files = sources('src');
-const core = readFileSync(join(ROOT, 'test/core-modules.txt'), 'utf8').split('\n');
+const [core = [], retirement = []] = readFileSync(join(ROOT, 'test/core-modules.txt'), 'utf8')
+  .split(RETIREMENT_HEADING)
+  .map((part) => part.trim().split('\n'));
 
 describe('the architecture', () => {
   test('the search finds the source files', () => {
@@ -74,6 +76,11 @@ describe('the architecture', () => {
 
   test('imports go one way', () => {
     expect(formatFindings(checkLayers(files, EXCEPTIONS.imports))).toBe('');
+  });
+
+  test('a retirement loads neither a writer of runbooks nor the laboratory', () => {
+    expect(retirement).toContain('src/operations/migration/retire.ts');
+    expect(strangersInRetirement(retirement)).toEqual([]);
   });
 
   test('the core loads jobs and the laboratory only through its gateways', () => {

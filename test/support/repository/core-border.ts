@@ -1,9 +1,13 @@
 /**
- * The border of the core. The core is what test/core-modules.txt lists. It reaches jobs and the laboratory only with
- * `import()`, and only in the files that are listed here.
+ * The border of the core. The core is what test/core-modules.txt lists. Its first part, which `migrate` loads, reaches
+ * jobs and the laboratory only with `import()`, and only in the files that are listed here. Its second part has the
+ * jobs of a retirement.
  */
 import { type Exceptions, type Finding, resolveImport, type SourceFiles } from './import-rules.ts';
 import { scanSource } from './source-scan.ts';
+
+/** The modules above this line of the list are those of `migrate`. */
+export const RETIREMENT_HEADING = '# retire, approval-request and approve also load:';
 
 /** The beginnings of the paths that only some migrations need. */
 const JOBS = [
@@ -72,7 +76,7 @@ export const GATEWAYS: Exceptions = {
   'src/plan/retirement/replaced-signers.ts': 'a plan destroys a key whose CSR may have no answer',
   'src/plan/plan-remarks.ts': 'a plan retires keys that cannot be switched off',
   'src/adapters/pkcs11/load-jobs.ts': 'a playbook names an action that is not part of a move',
-  'src/adapters/pkcs11/adapter.ts': 'the writer of runbooks comes with the jobs',
+  'src/adapters/pkcs11/adapter.ts': 'a command writes a runbook, or describes all that the adapter can do',
   'src/records/journal/run-store.ts': 'a command or a stored run names a database',
   'src/operations/project/shared-database.ts': 'a command or its state directory names a database',
   'src/records/journal/inbox.ts': 'a stored run names a database',
@@ -90,6 +94,18 @@ export const GATEWAYS: Exceptions = {
   'src/simulators/consoles/tools.ts': 'the command console names a tool',
   'src/simulators/served.ts': 'the command simulator serve names a service',
 };
+
+/** A retirement loads the jobs of its devices and the job for files, but none of these. */
+const NOT_IN_RETIREMENT = [
+  ...LABORATORY,
+  'src/adapters/pkcs11/runbook/',
+  'src/plan/runbook/',
+  'src/records/journal/postgres/',
+  'src/primitives/storage/workbook/',
+];
+
+export const strangersInRetirement = (modules: readonly string[]): readonly string[] =>
+  modules.filter((path) => NOT_IN_RETIREMENT.some((start) => path.startsWith(start)));
 
 const isOutside = (path: string): boolean =>
   !NAMES_FOR_THE_HELP.includes(path) && [...JOBS, ...LABORATORY].some((start) => path.startsWith(start));
