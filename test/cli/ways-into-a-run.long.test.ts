@@ -117,6 +117,17 @@ const WAYS: readonly Way[] = [
     ),
   },
   {
+    name: 'resume of a plan file',
+    isOfMigration: true,
+    take: after(
+      waiting(FILES, async (fixture) => {
+        await fixture.json(0, 'migrate', '--out', 'saved.plan');
+        await kill(fixture, 'migrate', 'saved.plan');
+      }),
+      'resume',
+    ),
+  },
+  {
     name: 'resume after signatures',
     isOfMigration: true,
     take: after(async () => {

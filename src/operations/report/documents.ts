@@ -160,7 +160,7 @@ export interface RunDocument {
   };
   readonly seconds: number;
   readonly leftovers: readonly Readonly<Record<'device' | 'object' | 'reason', string>>[];
-  /** Only if the run left out keys that its playbook asks for. */
+  /** Only if the run left out keys that its playbook asks for, or has just dropped items of a migration. */
   readonly complete?: false | undefined;
   /** Only at the end of a run and in its report: the keys that it has destroyed beside its other work, if any. */
   readonly destroyed?: readonly string[] | undefined;

@@ -58,16 +58,19 @@ function whyTooFewSignatures({ playbook }: PlannedStage, { quorum }: Choices): s
   return `the migration has a quorum of ${quorum} now, and this run was planned with fewer signatures`;
 }
 
-/** An input that was typed for the run, or saved in a plan file, counts more than the file of the migration. */
+/** An input that was typed for the run, or for its plan file, takes precedence over the file of the migration. */
 function whyOtherInputs({ plan, playbook }: PlannedStage, { inputs }: Choices): string | null {
-  if (plan.migrationPlan !== undefined || plan.typedInputs === undefined) return null;
+  const { migrationPlan, typedInputs } = plan;
+  const saved = migrationPlan?.fileInputs;
+  if (typedInputs === undefined || (migrationPlan !== undefined && saved === undefined)) return null;
   for (const [name, spec] of Object.entries(playbook.inputs)) {
-    if (spec.type === 'secret' || spec.type === 'path' || plan.typedInputs.includes(name)) continue;
+    if (spec.type === 'secret' || spec.type === 'path' || typedInputs.includes(name)) continue;
     // The stage sets these inputs itself.
     if (name === 'prefix' || name === 'also_extractable' || name === STAGES[stageOf(plan) as StageName].sets) continue;
     const text = inputs[name];
     const value = text === undefined ? spec.default : readInput(text, spec, undefined);
-    if (value !== plan.inputs[name]) return `the input ${name} has changed since this run was planned`;
+    const isChanged = saved === undefined ? value !== plan.inputs[name] : text !== saved[name];
+    if (isChanged) return `the input ${name} has changed since this run was planned`;
   }
   return null;
 }

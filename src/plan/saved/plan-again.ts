@@ -25,8 +25,11 @@ import { type ArrivedCopy, copiesOnTarget } from './arrived-copies.ts';
 import type { Pin } from './pin.ts';
 import { nameOf, pinOf } from './pinned-items.ts';
 
-/** An item does not run if the two plans disagree about it, or if its work has been done meanwhile. */
-export type Objection = { readonly reason: string } | { readonly copy: ArrivedCopy };
+/**
+ * An item does not run if the two plans disagree about it, or if its work has been done meanwhile. `isWithdrawn`: its
+ * migration no longer wants it, so no plan was needed.
+ */
+export type Objection = { readonly reason: string; readonly isWithdrawn?: true } | { readonly copy: ArrivedCopy };
 
 /** Has the indexes of the items in the stored plan. */
 export type Objections = ReadonlyMap<number, Objection>;

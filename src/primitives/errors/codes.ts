@@ -179,7 +179,7 @@ export const ERROR_CODES = {
     ],
     'plan-digest': ['The digest of the plan is not the expected one.', 'Use the plan file that was approved.'],
     'plan-outdated': [
-      'The list of keys or the file of the migration has changed since the plan was made.',
+      'The devices, the inputs or the quorum of the migration have changed since the plan was made.',
       'Undo these changes, or make a new plan: keyferry migrate --out FILE',
     ],
     'plan-devices': ['The plan was made for other devices.', 'Use the devices of the plan, or make a new plan.'],

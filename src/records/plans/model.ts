@@ -288,7 +288,13 @@ export interface PlanHead extends StoredWarnings {
   /** Only in a journal: true if the run leaves out what is blocked, and so also a kind of key whose canary fails. */
   readonly skipsBlocked?: true;
   /** Only in a journal: the saved plan of a migration to which the run was held, and the position of its stage. */
-  readonly migrationPlan?: { readonly digest: string; readonly stage: number; readonly approval?: PlanApproval };
+  readonly migrationPlan?: {
+    readonly digest: string;
+    readonly stage: number;
+    readonly approval?: PlanApproval;
+    /** The inputs of the stage that the file of the migration had, as text. Absent in runs of earlier releases. */
+    readonly fileInputs?: Readonly<Record<string, string>>;
+  };
   /** Only in a journal: the names of the migrations that the gate has read when the run started. */
   readonly gatedBy?: readonly string[];
   /** Only in a journal: the absolute path of the state directory at the start. Absent in runs of earlier releases. */

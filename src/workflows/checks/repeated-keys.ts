@@ -9,7 +9,7 @@ import type { Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isSameMaterial, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
-import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
+import { isAlreadyThere, type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { withRetry } from '../calls/retry.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 
@@ -110,8 +110,8 @@ async function* compare(run: SearchingRun, target: BoundDevice): AsyncIterable<R
     const name = arrived === null ? '' : locatorName(arrived);
     const group = (isSuccessor(item) ? namesakes.get(name) : undefined) ?? copies.get(name);
     if (group !== undefined) addTo(itemsByGroup, group, item);
-    const { action, source } = item.item;
-    if (action !== 'duplicate' || source.kind !== 'key') continue;
+    const { source } = item.item;
+    if (arrived !== null || !isAlreadyThere(item) || source.kind !== 'key') continue;
     const { locator } = source.record;
     for (const same of (byLabel.get(locator.label) ?? []).filter((each) => isCopyOf(each, locator)))
       earlierCopies.set(same, (earlierCopies.get(same) ?? 0) + 1);

@@ -124,7 +124,7 @@ async function drop(
   prepared: Scope['steps'],
 ): Promise<ItemEnd | null> {
   // The ledger of another machine may lack the runs that explain a difference.
-  if (run.isHelper) return { state: 'pending', error: null, isUntouched: true };
+  if (run.isHelper && !('isWithdrawn' in objection)) return { state: 'pending', error: null, isUntouched: true };
   // The keys that somebody else has brought decide whom the begun ones belong to, so they must still be pending.
   if ('copy' in objection && run.isResumed) await run.contestedKeys.doubt(item);
   const end = await undoIfBegun(run, item, prepared);

@@ -81,7 +81,7 @@ export class SecondPlan {
     // People can edit the files while the planner works.
     for (;;) {
       const reason = await planner.whyWithdrawn(stored.item);
-      if (reason !== null) return { reason };
+      if (reason !== null) return { reason, isWithdrawn: true };
       if (planner.takeEdit()) this.expire();
       const answers = this.#answers;
       const answer = answers === null ? null : answers.get(stored.item.index);

@@ -7,6 +7,7 @@ import { factOf } from '../../plan/steps/gated-steps.ts';
 import { writesReceipt } from '../../plan/steps/routes.ts';
 import type { Step } from '../../playbook/model.ts';
 import { isKeyRef } from '../../primitives/keys/key-record.ts';
+import { isAlreadyThere } from '../../records/journal/journal.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
 import type { GatedRun } from './pass-gate.ts';
 
@@ -38,7 +39,7 @@ async function unconfirmedKeys(run: ExaminingRun, step: Step): Promise<NonNullab
     const { source, action } = stored.item;
     const hasFailed = action === 'block' || stored.state === 'failed' || stored.state === 'needs-attention';
     // A run that unpacks leaves out the keys that have arrived before. That says nothing against their receipts.
-    if (source.kind !== 'key' || action === 'duplicate' || (isUnpacking && !hasFailed)) continue;
+    if (source.kind !== 'key' || isAlreadyThere(stored) || (isUnpacking && !hasFailed)) continue;
     const reason = stored.error?.message ?? stored.reason ?? 'the run has ended before it reached this key';
     keys.push({ key: refOn(folder, source.record.locator), reason });
   }

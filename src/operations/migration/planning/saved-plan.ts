@@ -240,7 +240,8 @@ export class SavedPlan {
     const strict = pinOf({ plan, promised, withdrawn, mayExpose: mayExpose(saved) }, playbook);
     const pin = oldKeys === undefined ? strict : { ...strict, objection: () => null };
     if (saved.name !== 'cut-over') this.#pins.push(pin);
-    const place = { digest: head.digest, stage: stages.indexOf(saved) };
+    const own = Object.entries(inputsOf(migration)).filter(([name]) => Object.hasOwn(plan.head.inputs, name));
+    const place = { digest: head.digest, stage: stages.indexOf(saved), fileInputs: Object.fromEntries(own) };
     return {
       ...fields,
       // A stage without work must not create its folder in the former place of the project.
