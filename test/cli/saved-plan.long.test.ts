@@ -131,22 +131,21 @@ describe('a plan that two people have signed', () => {
     ]);
   });
 
-  test('refuses a changed decision and says which, but not a list that was saved again', async () => {
+  test('blocks the keys of a changed decision and says which, but not for a list that was saved again', async () => {
     const fixture = await aSignedPilot();
     const description = read(fixture, 'migration.yaml');
-    fixture.write('leave.csv', 'label,by,reason\npay-0002,Bert Kamp,no longer used\n');
+    fixture.write('leave.csv', 'label,by,reason\npay-0002,Payments,no longer used\n');
     for (const [file, text, change] of [
-      ['keys.csv', LIST.replace('ledger', 'books'), 'keys.csv:2 (pay-0001): the new label was ledger, and is books'],
-      ['keys.csv', LIST.replaceAll('pilot', 'later'), 'keys.csv:3 (pay-0002): the wave was pilot, and is later'],
-      ['keys.csv', LIST.replace('pay-0002,,pilot,\n', ''), 'keys.csv no longer has the row of pay-0002'],
+      ['keys.csv', LIST.replace('ledger', 'books'), 'it now becomes \\"books'],
+      ['keys.csv', LIST.replaceAll('pilot', 'later'), 'it is in another wave of keys.csv now'],
+      ['keys.csv', LIST.replace('pay-0002,,pilot,\n', ''), 'it is no longer in keys.csv'],
       ['migration.yaml', description.replace('quorum: 2', 'quorum: 1'), 'the quorum was 2, and is 1'],
       ['migration.yaml', description.replace('2048', '3072'), 'the input wrapping_bits was 2048, and is 3072'],
-      ['migration.yaml', `${description}leave: leave.csv\n`, 'pay-0002: Bert Kamp now leaves it behind'],
+      ['migration.yaml', `${description}leave: leave.csv\n`, 'it is left behind by Payments'],
     ] as const) {
       const before = read(fixture, file);
       fixture.write(file, text);
-      const error = await refusal(fixture, 3, 'migrate', 'friday.plan', '--yes');
-      expect(error).toMatchObject({ code: 'plan-outdated', message: expect.stringContaining(change) });
+      expect(JSON.stringify(await fixture.json(3, 'migrate', 'friday.plan', '--dry-run'))).toContain(change);
       fixture.write(file, before);
     }
     const rows = [

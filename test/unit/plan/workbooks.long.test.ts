@@ -208,7 +208,8 @@ describe('the sheet', () => {
     await fixture.json(0, 'migrate', '--out', 'friday.plan');
     choose('First');
     expect(await fixture.json(3, 'migrate', 'friday.plan', '--yes')).toMatchObject({
-      error: { code: 'plan-outdated' },
+      runs: [],
+      stages: [{ blocked: [{ examples: ['key-0002'], reason: expect.stringContaining('no longer in') }] }],
     });
     choose('Second');
     expect((await fixture.keyferry('survey', 'source')).stdout).toContain('keys.xlsx leaves out 1 key: key-0001');
