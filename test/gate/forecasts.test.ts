@@ -6,6 +6,8 @@ import { openNeedsOf } from '../../src/gate/assessment/foresee.ts';
 import { ONLY_HERE } from '../../src/gate/assessment/open-keys.ts';
 import { nextStepOf } from '../../src/gate/assessment/retirement.ts';
 import { NEEDS } from '../../src/gate/needs.ts';
+import { type Context, needsOf } from '../../src/operations/status/object-needs.ts';
+import { openKey } from '../../src/operations/status/open-objects.ts';
 import type { Choices } from '../../src/records/ledger/current-migration.ts';
 import type { KeyEntry, Objection } from '../../src/records/ledger/entry.ts';
 import type { Finding } from '../../src/records/ledger/findings.ts';
@@ -60,6 +62,29 @@ test.each<[...Row, place: string, questions: string]>([
   const asked = needs.questions.map(({ kind, isDue }) => (isDue ? `${kind}!` : kind));
   expect([key.place, asked.join(' ')]).toEqual([place, questions]);
 });
+
+const disposed = (disposition: string): Partial<Choices> => ({
+  decisions: decided({ disposition, 'decided-by': 'the owner', 'decision-reason': 'nobody needs it' }),
+});
+
+test.each<[Situation['state'], string, Partial<Choices>, consents: string]>([
+  ['exportable', 'no decision', {}, 'plaintext escrow-device'],
+  ['exportable', 'the disposition move', disposed('move'), 'plaintext escrow-device'],
+  ['exportable', 'the disposition destroy', disposed('destroy'), ''],
+  ['fixed', 'the disposition destroy', disposed('destroy'), ''],
+  ['exportable', 'the disposition replace', disposed('replace'), ''],
+  ['exportable', 'a row under leave', { whyLeft: () => 'it is left behind' }, ''],
+  ['fixed', 'no decision', {}, ''],
+  ['moved', 'no decision', {}, ''],
+])(
+  'on its way from a YubiHSM to AWS KMS, an AES key (%s) with %s needs only what its move needs',
+  async (state, _, choices, consents) => {
+    const { key, migration } = await recordedKey({ type: 'aes', state, from: 'yubihsm', to: 'kms', choices });
+    const needs = needsOf(openKey(key, ONLY_HERE), { ledger: key.ledger, migration } as Context);
+    const ofMove = needs.map(({ kind }) => kind).filter((kind) => kind === 'plaintext' || kind === 'escrow-device');
+    expect(ofMove.join(' ')).toBe(consents);
+  },
+);
 
 const TRIED: Attempt = { lacksOption: false };
 const WAITING: Attempt = { lacksOption: true };

@@ -58,6 +58,14 @@ export function dossierOf(
 export const isToDestroy = ({ ledger, view }: Pick<Dossier, 'ledger' | 'view'>): boolean =>
   ledger.decidedFor('disposition', namedKey(view)) === 'destroy';
 
+/** True if `migrate` has yet to copy the object. No other object needs what only a move needs. */
+export function awaitsMove(key: Dossier | undefined, { name, choices }: Pick<Prospect, 'name' | 'choices'>): boolean {
+  if (key !== undefined && (key.arrival !== null || key.isReplaced)) return false;
+  const disposition =
+    key?.ledger.decidedFor('disposition', namedKey(key.view)) ?? choices.decisions.valueFor('disposition', name);
+  return (disposition ?? 'move') === 'move' && choices.whyLeft(name) === null;
+}
+
 /** Returns the decision to destroy the key, if the last check has accepted it and it is still written down. */
 export function discardOf(ledger: Ledger, entry: KeyEntry | undefined): Justification | undefined {
   const recorded = entry?.discard;

@@ -4,7 +4,7 @@
  */
 import { recordedConventions } from '../../device/migration-abilities.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
-import type { Dossier, Forecast, Prospect, Remedies } from '../assessment/dossier.ts';
+import { awaitsMove, type Dossier, type Forecast, type Prospect, type Remedies } from '../assessment/dossier.ts';
 import { type KeyAtRisk, recordedSubstitute } from '../at-risk.ts';
 import { valueIn } from '../copy/description.ts';
 import {
@@ -64,8 +64,8 @@ async function stillNeeded(key: KeyAtRisk, { service, run }: Import): Promise<An
   );
 }
 
-export function foreseeMaterial({ arrival, isReplaced }: Dossier, prospect?: Prospect): Forecast {
-  if (prospect === undefined || arrival !== null || isReplaced || prospect.choices.escrow !== undefined) return {};
+export function foreseeMaterial(key: Dossier, prospect?: Prospect): Forecast {
+  if (prospect === undefined || !awaitsMove(key, prospect) || prospect.choices.escrow !== undefined) return {};
   return { asks: { 'escrow-device': recordedConventions(prospect.to).mayLoseImports === true } };
 }
 

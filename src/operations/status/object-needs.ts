@@ -1,6 +1,6 @@
 /** Joins the tasks that the needs of the gate give an object with those of its route. */
 import { canCopyObjects } from '../../device/migration-abilities.ts';
-import type { Outlook, Question } from '../../gate/assessment/dossier.ts';
+import { awaitsMove, type Outlook, type Question } from '../../gate/assessment/dossier.ts';
 import { openNeedsOf } from '../../gate/assessment/foresee.ts';
 import { ROUTES } from '../../playbook/shipped.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -32,9 +32,9 @@ export function needsOf(object: OpenObject, context: Context): readonly Need[] {
   return due === null ? others : [{ kind: due, isDue: true }, ...others];
 }
 
-function movesInPlaintext({ name, key, hasArrived }: OpenObject, { migration: { from, to } }: Context): boolean {
-  if (hasArrived) return false;
+function movesInPlaintext({ name, key }: OpenObject, { migration: { from, to, choices } }: Context): boolean {
+  if (!awaitsMove(key, { name, choices })) return false;
   if (key === undefined) return name.class === 'data' && canCopyObjects(from, to);
   const route = ROUTES.find((each) => each.exposes && each.from === from.adapter && each.to === to.adapter);
-  return !key.isReplaced && route?.exposes === name.class;
+  return route?.exposes === name.class;
 }
