@@ -2,8 +2,10 @@
 
 import type { FileForm } from '../../device/built-in/described-files.ts';
 import { type DataCipherName, GCM_TAG_BYTES } from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import { DATA_KEY_ALGORITHMS, KEY_WRAPS } from '../../primitives/formats/encrypted-data/data-key.ts';
 import { type KeyType, usesIn } from '../../primitives/keys/key-record.ts';
 import { WRAP_MECHANISMS } from '../../primitives/keys/wrap-mechanism.ts';
+import type { OldKey } from '../old-key.ts';
 import type { Copy } from '../substitutes/find-substitute.ts';
 import type { Samples } from './samples.ts';
 
@@ -41,9 +43,24 @@ export class CopyTrials {
     return undefined;
   }
 
+  /**
+   * For a file whose row names another key. Returns a copy that could read the file if the old key could. The copy need
+   * not open the algorithm in one call if the old key cannot do that either.
+   */
+  async findInPlaceOf(old: OldKey, trial: Trial): Promise<Copy | undefined> {
+    const algorithms = trial.algorithms.filter((algorithm) => keyTypeOf(algorithm) === old.record.type);
+    const copy = await this.find({ ...trial, algorithms });
+    if (copy !== undefined) return copy;
+    const ways: (readonly string[])[] = [];
+    for (const algorithm of algorithms) ways.push(await waysToRead(old, algorithm, trial, this.#samples));
+    const needed = ways.flat();
+    if (ways.some((way) => way.length === 0) || algorithms.every((each) => needed.includes(each))) return undefined;
+    return await this.find({ ...trial, algorithms: needed, listed: '' });
+  }
+
   async #opens(copy: Copy, trial: Trial): Promise<boolean> {
     if (!isWorthTrying(copy, trial)) return false;
-    const uses = usesIn(copy.record.attributes, trial.mayBeDataKey ? ['decrypt', 'unwrap'] : ['decrypt']);
+    const uses = usesIn(copy.record.attributes, readingUses(trial));
     for (const algorithm of trial.algorithms) {
       const { state, failure } = await this.#samples.open({ ...copy, uses }, algorithm, trial.ivBytes);
       if (state === 'opened') continue;
@@ -53,6 +70,27 @@ export class CopyTrials {
     return true;
   }
 }
+
+/** Returns the algorithms in which a copy must open samples, in order to do with a file all that the old key can. */
+async function waysToRead(old: OldKey, algorithm: string, trial: Trial, samples: Samples): Promise<readonly string[]> {
+  const uses = readingUses(trial).filter((use) => old.mayHaveHad(use));
+  const key = { holder: old.bound, record: old.record, uses };
+  const isKeyWrap = KEY_WRAPS.includes(algorithm);
+  const mayOpen =
+    old.bound.device.readSamples === undefined
+      ? !isKeyWrap || uses.includes('unwrap')
+      : await samples.mayOpen(key, algorithm, trial.ivBytes);
+  if (mayOpen) return [algorithm];
+  // Single blocks are enough to undo a key wrap. No sample shows how an application might build another algorithm.
+  if (uses.includes('decrypt')) return [isKeyWrap ? 'aes-ecb' : algorithm];
+  const unwrapped: string[] = [];
+  for (const other of Object.keys(DATA_KEY_ALGORITHMS))
+    if (keyTypeOf(other) === old.record.type && (await samples.mayOpen(key, other))) unwrapped.push(other);
+  return unwrapped;
+}
+
+const readingUses = ({ mayBeDataKey }: Trial): readonly ('decrypt' | 'unwrap')[] =>
+  mayBeDataKey ? ['decrypt', 'unwrap'] : ['decrypt'];
 
 /**
  * A small sample shows neither a limit of size, nor a mechanism that the devices file rules out. A key service reads

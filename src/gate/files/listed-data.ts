@@ -197,8 +197,7 @@ export class ListedData {
     const untried = await this.#untried.get(this.#context.ledger, serial, () => this.#findUntried(serial));
     for (const { trial, need } of untried) {
       if (!mayDecrypt(old, trial)) continue;
-      const algorithms = trial.algorithms.filter((algorithm) => keyTypeOf(algorithm) === old.record.type);
-      const copy = await trials?.find({ ...trial, algorithms });
+      const copy = await trials?.findInPlaceOf(old, trial);
       if (copy === undefined) return need;
       found.push(copy);
     }
@@ -213,10 +212,11 @@ export class ListedData {
     const names = ledger.names.allNames(locator);
     const trials = copies && new CopyTrials(copies, this.#samples);
     const hasReader = new Map<string, boolean>();
-    const lacksReader = async (forms: readonly Trial[]): Promise<boolean> => {
-      for (const trial of forms) {
-        const form = JSON.stringify(trial);
-        if (!hasReader.has(form)) hasReader.set(form, (await trials?.find(trial)) !== undefined);
+    const lacksReader = async (forms: readonly Trial[], isOwn: boolean): Promise<boolean> => {
+      for (const trial of isOwn ? forms : forms.filter((each) => mayDecrypt(old, each))) {
+        const form = JSON.stringify([trial, isOwn]);
+        if (!hasReader.has(form))
+          hasReader.set(form, (await (isOwn ? trials?.find(trial) : trials?.findInPlaceOf(old, trial))) !== undefined);
         if (!hasReader.get(form)) return true;
       }
       return false;
@@ -225,9 +225,8 @@ export class ListedData {
     for (const versions of all) {
       const isUnconfirmed = versions.doubt === 'unconfirmed';
       if (names.some((name) => hasRecordedName(versions.original, name))) {
-        if (isUnconfirmed || (await lacksReader(versions.trials))) own.push(versions);
-      } else if (isUnconfirmed && (await lacksReader(versions.trials.filter((trial) => mayDecrypt(old, trial)))))
-        others.push(versions);
+        if (isUnconfirmed || (await lacksReader(versions.trials, true))) own.push(versions);
+      } else if (isUnconfirmed && (await lacksReader(versions.trials, false))) others.push(versions);
     }
     return [...own, ...others];
   }

@@ -47,10 +47,14 @@ export class Samples {
     return own.state === 'unknown' ? result : own;
   }
 
+  /** False only if the device of the old key refuses a sample. The key itself is not used. */
+  async mayOpen(old: TriedKey, algorithm: string, ivBytes?: number): Promise<boolean> {
+    return (await this.#withThrowAwayKey(old, algorithm, ivBytes)).state !== 'refused';
+  }
+
   /** False only if the old key certainly could not decrypt with this padding. The key itself is not used. */
   async mayHavePadding(old: TriedKey, padding: string): Promise<boolean> {
-    if (old.holder.device.readSamples !== undefined)
-      return (await this.#withThrowAwayKey(old, padding)).state !== 'refused';
+    if (old.holder.device.readSamples !== undefined) return await this.mayOpen(old, padding);
     const documented = servicePaddings(old.holder);
     if (documented !== undefined) return documented.includes(padding);
     const shown = await this.paddingsOf(old);

@@ -20,7 +20,7 @@ export async function untriedFiles(key: KeyAtRisk): Promise<Answer> {
   if ('reason' in copies) return { state: 'open', finding: 'untried-data', ...copies };
   const [copy] = copies;
   if (copy === undefined) return notConcerned('no-unconverted-file');
-  return met(stays.seen(copy.holder, 'its copy, and opens a sample in the algorithm of these files'));
+  return met(stays.seen(copy.holder, 'its copy, and samples show that it reads these files if the old key does'));
 }
 
 export const UNTRIED_FILE_REMEDIES: Remedies = {

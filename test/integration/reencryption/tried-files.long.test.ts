@@ -3,8 +3,9 @@ import { constants, createPublicKey, publicEncrypt, randomBytes } from 'node:cry
 import { appendFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { CKK, CKO } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { decryptInToken } from '../../sequences/decryption.ts';
-import { generateRsaKek, readHsm } from '../../sequences/device-keys.ts';
+import { generateRsaKek, inHsm, readHsm, switchOffInHsm } from '../../sequences/device-keys.ts';
 import {
   editFile,
   encryptFile,
@@ -19,6 +20,7 @@ import {
   withListedFiles,
 } from '../../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../../support/migration/migration-fixture.ts';
+import { template } from '../../support/pkcs11/cryptoki-templates.ts';
 import { materialsOn } from '../../support/playbooks/playbook-fixture.ts';
 import { objectHistory } from '../../support/secrets/canary-device-state.ts';
 
@@ -128,6 +130,61 @@ test('a row with a wrong key stops only the destruction of another wave, until i
   await followRollbacks(fixture, await screenOf(fixture, 'check'));
   await fixture.migrate(0, ...ALL);
   expect(readByNewKey(fixture)).toEqual(['a.bin']);
+});
+
+const NO_USES = {
+  ENCRYPT: false,
+  DECRYPT: false,
+  WRAP: false,
+  UNWRAP: false,
+  SIGN: false,
+  VERIFY: false,
+  DERIVE: false,
+};
+const CIPHER = { ENCRYPT: true, DECRYPT: true };
+const WRAPPER = { WRAP: true, UNWRAP: true };
+
+interface PilotKey {
+  readonly uses: Readonly<Record<string, boolean>>;
+  /** The use that somebody takes from the copy, with consent. */
+  readonly lost?: 'decrypt' | 'unwrap';
+  readonly target?: string;
+}
+
+test.each<[verdict: string, algorithm: string, PilotKey]>([
+  ['can go', 'aes-kwp', { uses: CIPHER }],
+  ['can go', 'aes-kw', { uses: CIPHER }],
+  ['can go', 'aes-kw-pkcs5', { uses: { ...CIPHER, ...WRAPPER } }],
+  ['can go', 'aes-kw-pkcs5', { uses: WRAPPER }],
+  ['can go', 'aes-gcm', { uses: WRAPPER }],
+  ['waits', 'aes-kwp', { uses: { ...CIPHER, EXTRACTABLE: false } }],
+  ['waits', 'aes-kwp', { uses: CIPHER, lost: 'decrypt' }],
+  ['waits', 'aes-kwp', { uses: { ...CIPHER, ...WRAPPER }, lost: 'unwrap' }],
+  ['waits', 'aes-kw-pkcs5', { uses: WRAPPER, lost: 'unwrap' }],
+  ['waits', 'aes-kwp', { uses: CIPHER, target: 'yubihsm' }],
+])('a key of the pilot %s while a later wave has a DEK in %s: %j', async (verdict, algorithm, pilot) => {
+  const { uses, lost, target = 'pkcs11' } = pilot;
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', target));
+  await fixture.fill('kek-', 1, { isExportable: false });
+  const key = { CLASS: CKO.SECRET_KEY, KEY_TYPE: CKK.AES, VALUE: randomBytes(32), LABEL: 'records', ID: Buffer.of(7) };
+  const attributes = { ...key, TOKEN: true, SENSITIVE: true, EXTRACTABLE: true, ...NO_USES, ...uses };
+  await inHsm(stateOf(fixture, 'source'), ({ module, session }) =>
+    module.C_CreateObject(session, template(attributes)),
+  );
+  fixture.write('a.dek', randomBytes(48));
+  fixture.write(
+    'deks.csv',
+    `path,key,algorithm,iv\na.dek,kek-0001,${algorithm},${algorithm === 'aes-gcm' ? '00'.repeat(12) : ''}\n`,
+  );
+  fixture.write('keys.csv', 'label,wave\nrecords,pilot\nkek-0001,rest\n');
+  const inputs = 'inputs: { elsewhere: "no other data, says the owner", allow_lost: "decrypt,unwrap" }';
+  fixture.describe(`keys: keys.csv\ndeks: deks.csv\n${inputs}`);
+  await fixture.migrate(0, '--wave', 'pilot');
+  if (lost !== undefined) switchOffInHsm(stateOf(fixture, 'target'), 'records', lost);
+  const waiting = { open: 2, counts: { 'untried-data': 1 } };
+  expect(await fixture.json(5, 'check')).toMatchObject(
+    verdict === 'waits' ? waiting : { open: 1, counts: { same: 1 } },
+  );
 });
 
 test('a file without its record keeps the other old keys, also once it has been written again', async () => {

@@ -41,6 +41,8 @@ export const DATA_KEY_ALGORITHMS = {
   'yubihsm-ccm': { iv: 0, lengths: (bytes) => exactly(bytes - 30), isAuthenticated: true },
 } as const satisfies Record<string, DataKeyAlgorithm>;
 
+export const KEY_WRAPS: readonly string[] = ['aes-kw', 'aes-kwp', 'aes-kw-pkcs5'];
+
 export type DataKeyAlgorithmName = keyof typeof DATA_KEY_ALGORITHMS;
 
 export const dataKeyAlgorithm = (name: string): DataKeyAlgorithm | undefined =>

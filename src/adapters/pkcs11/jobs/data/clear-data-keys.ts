@@ -3,7 +3,7 @@ import { constants, createPublicKey, type KeyPairKeyObjectResult, privateDecrypt
 import type { DataKeyRequest, KekFacts } from '../../../../device/abilities.ts';
 import type { CryptResult } from '../../../../device/adapter.ts';
 import { withoutPadding } from '../../../../primitives/formats/encrypted-data/data-cipher.ts';
-import { DATA_KEY_ALGORITHMS } from '../../../../primitives/formats/encrypted-data/data-key.ts';
+import { DATA_KEY_ALGORITHMS, KEY_WRAPS } from '../../../../primitives/formats/encrypted-data/data-key.ts';
 import { unwrapKwp } from '../../../../primitives/keys/aes-key-wrap.ts';
 import type { KeyRef } from '../../../../primitives/keys/key-record.ts';
 import { newKeyPair } from '../../../../primitives/keys/new-key-pair.ts';
@@ -19,7 +19,7 @@ import type { KeyFacts } from '../../objects/key-facts.ts';
 import { spkiOf } from '../../objects/public-half.ts';
 import { wrapBy } from '../../operations/hybrid-wrap.ts';
 import type { Token } from '../../token.ts';
-import { cryptBlocks, KEY_WRAPS, unwrapByBlocks, withPadding, wrapByBlocks } from './clear-key-wrap.ts';
+import { cryptBlocks, unwrapByBlocks, withPadding, wrapByBlocks } from './clear-key-wrap.ts';
 import { cryptData } from './data-encryption.ts';
 import { dataKeyMechanism, dataKeyRefusal } from './data-key-mechanisms.ts';
 import { dataKeyTemplate, requireSameLength, withDataKey, withPublicKey } from './rewrap-key.ts';

@@ -9,8 +9,6 @@ import { unwrapBlocks, wrapBlocks } from '../../probes/key-wrap-format.ts';
 import { KWP_IV } from '../../probes/wrap-probe.ts';
 import type { Token } from '../../token.ts';
 
-export const KEY_WRAPS: readonly string[] = ['aes-kw', 'aes-kwp', 'aes-kw-pkcs5'];
-
 /** RFC 3394 §2.2.3.1. */
 const KW_IV = 'a6a6a6a6a6a6a6a6';
 
