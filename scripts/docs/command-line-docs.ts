@@ -45,7 +45,7 @@ const JSON_FIELDS: readonly (readonly [command: string, form: string])[] = [
   ],
   [
     'plan',
-    '{"format","playbook","digest","devices":[{"name","adapter","driver","trust"}],"summary":{"total","move","skip","block","duplicate"},"items":[{"key","label","action","reason"}],"prepare","finally","exposesPlaintext","estimateSeconds"}',
+    '{"format","playbook","digest","devices":[{"name","adapter","driver","trust"}],"summary":{"total","move","skip","block","duplicate"},"items":[{"key","label","action","reason"}],"prepare","finally","cannotBeUndone","exposesPlaintext","estimateSeconds"}',
   ],
   [
     'run, resume, retry, cancel, status',

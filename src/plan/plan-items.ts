@@ -112,15 +112,14 @@ export async function planItems(
     if (draft.action === 'move' && objection === null) {
       exposesPlaintext ||= exposesKeys(playbook, planScope, draft.scope);
       differences.add(draft.differences, itemName(item));
-      if (context.isSurvey !== true)
-        Object.assign(item, { effects: effects.addItem(item.label, draft.calls, draft.scope) });
+      if (context.isSurvey !== true) Object.assign(item, { effects: effects.addItem(item, draft.calls, draft.scope) });
       for (const { step } of draft.calls) stepCounts.set(step, (stepCounts.get(step) ?? 0) + 1);
       const way = draft.calls.map(({ step }) => step.id);
       ways.set(way.join(), way);
     } else if (draft.action === 'skip' && draft.fileSteps !== undefined) {
       exposesPlaintext ||= draft.calls.some(({ step }) => step.exposesPlaintext);
       const fileSteps = shared(draft.fileSteps, items.at(-1)?.fileSteps);
-      Object.assign(item, { fileSteps, effects: effects.addItem(item.label, draft.calls, draft.scope) });
+      Object.assign(item, { fileSteps, effects: effects.addItem(item, draft.calls, draft.scope) });
     }
     const count = items.push(objection === null ? item : { ...item, causes: NO_CAUSES, ...objection });
     if (count % PREVIEW_ITEMS === 0 || count === candidates.length) onProgress(count, candidates.length);

@@ -47,6 +47,8 @@ export interface PlanDocument {
   readonly differences: readonly PlannedDifference[];
   /** Each kind of effect once, with the name of its first object. Absent in plans of releases before 0.4.1. */
   readonly effects?: readonly (PlannedEffect & { readonly count: number; readonly isOfItems: boolean })[] | undefined;
+  /** The sentences that the screen shows under "Cannot be undone". They name all that a rollback will keep. */
+  readonly cannotBeUndone?: readonly string[] | undefined;
   readonly version: string;
   readonly createdAt: string;
 }

@@ -2,6 +2,7 @@
 
 import { canaryName } from '../../playbook/canary-kinds.ts';
 import { effectsOfItem } from '../../records/plans/effects.ts';
+import { finalSentences } from '../../records/plans/final-sentences.ts';
 import { listingJson } from '../../records/plans/key-list.ts';
 import type { Plan, PlanHead, PlanItem } from '../../records/plans/model.ts';
 import type { PlanDocument, PlannedItem } from './documents.ts';
@@ -28,6 +29,7 @@ export function planJson({ head, items }: Plan): PlanDocument {
     summary: { total, move, skip, block, duplicate },
     items: items.map((item) => itemJson(item, head)),
     effects: head.effects,
+    cannotBeUndone: finalSentences(head),
     mechanisms: head.mechanisms,
     trials: head.trials,
     prepare: head.prepare,

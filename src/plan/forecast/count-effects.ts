@@ -3,35 +3,37 @@
  * destroy. An object that one step creates and another one deletes exists only during the run.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { arrivalOf, type PredictedEffect } from '../../device/action-spec.ts';
+import { arrivalOf, type PredictedEffect, setsAttribute } from '../../device/action-spec.ts';
 import { isNotYet } from '../../device/adapter.ts';
 import { isInContract } from '../../playbook/bind-contracts.ts';
 import type { Scope, Step, Template } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { changeInWords, isRenaming } from '../../primitives/keys/attribute-change.ts';
-import { isKeyRef } from '../../primitives/keys/key-record.ts';
+import { isKeyRef, locatorName } from '../../primitives/keys/key-record.ts';
 import { CANARY, type CountedEffect, type Effect, type ItemEffect, UNKNOWN } from '../../records/plans/effects.ts';
-import { outlastsRollback } from '../steps/lasting-steps.ts';
+import type { PlanItem } from '../../records/plans/model.ts';
+import { type LastingCause, NameForecast } from '../steps/lasting-names.ts';
+import { lastingSteps } from '../steps/lasting-steps.ts';
 import { createsTransportKey, isAlwaysDeleted, keyRemovals } from '../steps/own-keys.ts';
 import { isExpressionKnown, mayRun, namedSteps, previewArguments } from '../steps/preview-arguments.ts';
-import type { PreviewContext } from '../steps/step-preview.ts';
+import { isComparable, type PreviewContext } from '../steps/step-preview.ts';
 import {
   createdKeys,
   declaredEffects,
   existingObject,
   type NamedObject,
+  nameOfNewKey,
   type PlannedChange,
   type PreviewedCall,
 } from './predict-call.ts';
 import { rightsOf } from './rights.ts';
 
-type Context = Pick<PreviewContext, 'playbook' | 'devices' | 'planScope' | 'prepared'>;
 type Changeable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
 
 /** The effects of the steps for one item, or of those that run once. */
 interface Walk {
   readonly scope: Scope;
-  readonly effects: { readonly step: Step; readonly effect: Effect }[];
+  readonly effects: { readonly step: Step; readonly effect: Changeable<Effect> }[];
   /** Maps `STEP.OUTPUT` to the key that the run creates. A later deletion changes its fate. */
   readonly keys: Map<string, Changeable<Effect>>;
   /** Maps the ids of the steps that may run to true if they certainly run. */
@@ -46,24 +48,36 @@ const OTHER_RIGHTS = 'other users or tags, which the items of the plan show';
 
 const isNewName = ({ attribute }: Effect): boolean => attribute !== undefined && isRenaming({ name: attribute });
 
+/** True for a step that may change a name, or prevent a rollback from restoring one. */
+function mayTouchName({ spec, with: { name } }: Step): boolean {
+  return (
+    setsAttribute(spec) && (name?.kind !== 'literal' || ['label', 'id', 'modifiable'].includes(String(name.value)))
+  );
+}
+
 const newWalk = (scope: Scope): Walk => ({ scope, effects: [], keys: new Map(), steps: new Map() });
 
 export class EffectCounter {
-  readonly #context: Context;
+  readonly #context: PreviewContext;
   readonly #once: Walk;
   readonly #temporarySteps: ReadonlySet<Step>;
   readonly #transportSteps: ReadonlySet<Step>;
   readonly #kinds = new Map<string, { readonly kind: number; readonly counted: Changeable<CountedEffect> }>();
   readonly #ofNewKeys = new WeakSet<Effect>();
   readonly #namedRights = new Set<string>();
+  /** Null if the playbook changes no name. Otherwise, the effects of the items are counted only at the end. */
+  readonly #names: NameForecast<Changeable<Effect>> | null;
+  readonly #uncounted: (readonly [Changeable<ItemEffect>, Effect])[] = [];
   #previous: readonly ItemEffect[] = [];
 
-  constructor(context: Context) {
+  constructor(context: PreviewContext) {
     const { playbook, planScope } = context;
     const creating = [...playbook.prepare, ...playbook.each].filter((step) => keyRemovals(step).length > 0);
     this.#context = context;
     this.#temporarySteps = new Set(creating.filter((step) => isAlwaysDeleted(step, playbook, planScope.inputs)));
     this.#transportSteps = new Set(creating.filter((step) => createsTransportKey(step, playbook)));
+    const all = [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
+    this.#names = all.some(mayTouchName) ? new NameForecast() : null;
     const scope = { ...planScope, steps: context.prepared?.steps ?? {} };
     this.#once = newWalk(scope);
     for (const step of [...playbook.prepare, ...playbook.finally]) {
@@ -73,30 +87,36 @@ export class EffectCounter {
   }
 
   /** Counts the effects of an item that moves, and returns them in the form that the item stores. */
-  addItem(label: string, calls: readonly PreviewedCall[], scope: Scope): readonly ItemEffect[] {
+  addItem({ label, source }: PlanItem, calls: readonly PreviewedCall[], scope: Scope): readonly ItemEffect[] {
+    const { playbook, salt } = this.#context;
     const walk = newWalk(scope);
     for (const call of calls) this.#follow(call, walk);
-    const effects = walk.effects.map(({ step, effect }): ItemEffect => {
-      this.#markIfKept(effect, step, calls);
+    const isWeak = playbook.verify === 'weak' && salt !== null && source.kind === 'key';
+    const isUncompared = isWeak && !isComparable(source.record, this.#context);
+    this.#markKept(walk.effects, lastingSteps(playbook, { source, calls, isUncompared }));
+    const effects = walk.effects.map(({ effect }): ItemEffect => {
       const { rights } = effect;
       if (rights !== undefined && this.#namedRights.size < MAX_RIGHTS) this.#namedRights.add(rights);
-      const stored: Changeable<ItemEffect> =
-        rights === undefined || this.#namedRights.has(rights)
-          ? { kind: this.#count(effect) }
-          : { kind: this.#count({ ...effect, rights: OTHER_RIGHTS }), rights };
+      const isNamed = rights === undefined || this.#namedRights.has(rights);
+      const stored: Changeable<ItemEffect> = isNamed ? { kind: -1 } : { kind: -1, rights };
+      if (this.#names === null) this.#store(stored, effect);
+      else this.#uncounted.push([stored, effect]);
       if (effect.name !== label) stored.name = effect.name;
       if (effect.id !== undefined) stored.id = effect.id;
       if (isNewName(effect)) stored.how = effect.how;
       return stored;
     });
-    if (!isDeepStrictEqual(effects, this.#previous)) this.#previous = effects;
+    if (this.#names !== null || !isDeepStrictEqual(effects, this.#previous)) this.#previous = effects;
     return this.#previous;
   }
 
-  /** `steps` are those of `prepare` and `finally` that have something to do. */
+  /** Call this before the items are hashed. `steps` are those of `prepare` and `finally` that have something to do. */
   counted(steps: readonly Step[], canaries: number): readonly CountedEffect[] {
+    const { playbook, planScope } = this.#context;
     const once = this.#once.effects.filter(({ step }) => steps.includes(step));
-    for (const { step, effect } of once) this.#markIfKept(effect, step, []);
+    this.#markKept(once, lastingSteps(playbook));
+    for (const [effect, cause] of this.#names?.lastingChanges(planScope.inputs) ?? []) markLasting(effect, cause);
+    for (const [stored, effect] of this.#uncounted.splice(0)) this.#store(stored, effect);
     return [
       ...[...this.#kinds.values()].map(({ counted }) => counted),
       ...once.map(({ effect }) => ({ ...effect, count: 1, isOfItems: false })),
@@ -105,9 +125,15 @@ export class EffectCounter {
   }
 
   /** The change of a key that the run creates shares the fate of that key. */
-  #markIfKept(effect: Changeable<Effect>, step: Step, calls: readonly PreviewedCall[]): void {
-    if (effect.fate === 'temporary' || effect.fate === 'destroyed' || this.#ofNewKeys.has(effect)) return;
-    if (outlastsRollback(step, calls, this.#context.playbook)) effect.outlastsRollback = true;
+  #markKept(effects: Walk['effects'], isLasting: (step: Step) => boolean): void {
+    for (const { step, effect } of effects) {
+      if (effect.fate === 'temporary' || effect.fate === 'destroyed' || this.#ofNewKeys.has(effect)) continue;
+      if (isLasting(step)) effect.outlastsRollback = true;
+    }
+  }
+
+  #store(stored: Changeable<ItemEffect>, effect: Effect): void {
+    stored.kind = this.#count(stored.rights === undefined ? effect : { ...effect, rights: OTHER_RIGHTS });
   }
 
   #count(effect: Effect): number {
@@ -206,6 +232,8 @@ export class EffectCounter {
       const noun = this.#transportSteps.has(step) ? what.replace(/(wrapping )?key$/, 'wrapping key') : what;
       const effect: Changeable<Effect> = { fate, device: this.#deviceOf(step), what: noun, name, id };
       walk.keys.set(`${step.id}.${output}`, effect);
+      const serial = this.#context.devices.get(step.target)?.description.serial ?? '';
+      this.#names?.noteCreated(effect, { ...nameOfNewKey(call, output, effect), serial }, () => fateOf(effect));
       return effect;
     });
   }
@@ -224,7 +252,13 @@ export class EffectCounter {
       // The import into an empty key of a service is a part of its creation.
       if (created !== undefined && arrivalOf(step.spec) !== null) return [];
       const changed = { fate: 'changed', device, what, name } as const;
-      if (planned !== undefined) return [{ ...changed, ...attributeEffect(planned, created) }];
+      if (planned !== undefined) {
+        const effect = { ...changed, ...attributeEffect(planned, created) };
+        const locator = created === undefined && isKeyRef(key) ? key.locator : undefined;
+        if (planned.change !== null && !planned.isIdle)
+          this.#names?.noteChange(created ?? (locator && locatorName(locator)), locator, planned.change, effect);
+        return [effect];
+      }
       const switchesOff = step.spec.role?.kind === 'retire' || undefined;
       const whyFinal = findings.find((finding) => finding.whyFinal !== undefined)?.whyFinal;
       return [{ ...changed, how: step.name ?? step.spec.summary, switchesOff, whyFinal }];
@@ -249,6 +283,19 @@ export class EffectCounter {
   #isHalfOfOneObject(template: Template | undefined, walk: Walk): boolean {
     return this.#createdKey(template, walk, 'private_key') !== undefined;
   }
+}
+
+function fateOf({ fate, outlastsRollback }: Effect): 'temporary' | 'deleted' | 'kept' {
+  if (fate === 'temporary') return fate;
+  return outlastsRollback ? 'kept' : 'deleted';
+}
+
+function markLasting(effect: Changeable<Effect>, cause: LastingCause): void {
+  effect.outlastsRollback = true;
+  if (cause === 'unmodifiable') return;
+  const { attribute } = effect;
+  const will = cause === 'taken' ? 'will' : 'may';
+  effect.whyFinal ??= `A rollback ${will} not restore the earlier ${attribute}, because another key ${will} have it, so applications will no longer find the old key by that ${attribute}`;
 }
 
 /** `created` is set if the run itself creates the key. */

@@ -8,11 +8,13 @@ import {
   isObjectClass,
   type KeyClass,
   type KeyRef,
+  labelHex,
   labelText,
   renamed,
 } from '../../primitives/keys/key-record.ts';
 import { OBJECT_NOUNS } from '../../primitives/keys/other-object.ts';
 import type { EffectName } from '../../records/plans/effects.ts';
+import type { KeyName } from '../steps/lasting-names.ts';
 import { keyRemovals } from '../steps/own-keys.ts';
 
 /** Says what a call of set-attribute means for its key. */
@@ -84,6 +86,20 @@ export function createdKeys(call: PreviewedCall, model: NamedObject | undefined)
     return original?.what ?? (output === 'object' ? 'object' : 'key');
   };
   return new Map(keyRemovals(step).map(({ output }) => [output, { what: nounFor(output), name, id }]));
+}
+
+/** Returns the name of a key of `createdKeys`, in the form of a locator. The id is empty if the device chooses one. */
+export function nameOfNewKey(call: PreviewedCall, output: string, { name, id }: EffectName): Omit<KeyName, 'serial'> {
+  const like = likeOf(call)?.locator;
+  const isPublic = output === 'public_key' || 'public-key' in call.args;
+  const ownClass = output === 'private_key' ? 'private' : (like?.class ?? 'secret');
+  const inheritedId = arrivalOf(call.step.spec) === null ? undefined : like?.id;
+  const ownId = call.args['new-id'] === true ? '' : id;
+  return {
+    class: isPublic ? 'public' : ownClass,
+    label: name === null ? null : labelHex(name),
+    id: ownId === null ? null : (ownId?.toLowerCase() ?? inheritedId ?? ''),
+  };
 }
 
 /** Returns null if only the run will know the argument, and undefined if it is absent. */

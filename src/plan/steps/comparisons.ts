@@ -99,7 +99,7 @@ function comesFromItem(template: Template | undefined, playbook: Steps): boolean
 }
 
 /** Only the run can say which key a search finds. */
-function mayBeCopy(template: Template | undefined, playbook: Steps): boolean {
+export function mayBeCopy(template: Template | undefined, playbook: Steps): boolean {
   const producer = producerOf(template, playbook);
   if (producer === undefined) return false;
   const { spec, target } = producer;

@@ -9,6 +9,12 @@ type Removals = NonNullable<Step['spec']['undo']>;
 export const keyRemovals = ({ spec }: Step): Removals =>
   (spec.undo ?? []).filter(({ output }) => spec.effect === 'create' && spec.outputs[output]?.type === 'key');
 
+/** True if the step creates a key that is not only a public key. */
+export const createsSecret = ({ spec, with: args }: Step): boolean =>
+  spec.effect === 'create' &&
+  args['public-key'] === undefined &&
+  Object.values(spec.outputs).some(({ type }) => type === 'key');
+
 /** True if the argument is `${{ key }}`. */
 export function isKeyOfItem(template: Template | undefined): boolean {
   if (template?.kind !== 'expression') return false;

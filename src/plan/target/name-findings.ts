@@ -13,6 +13,7 @@ import { isKeyRef, type Locator, labelHex, labelText, renamed } from '../../prim
 import { isEscrow } from '../../records/plans/model.ts';
 import type { Draft } from '../draft.ts';
 import { factOf, stepsBefore } from '../steps/gated-steps.ts';
+import { createsSecret } from '../steps/own-keys.ts';
 import { deletesSource, isDeletedAgain } from '../steps/routes.ts';
 import { type PreviewContext, previewCalls } from '../steps/step-preview.ts';
 import { cannotCompare } from './unproven-keys.ts';
@@ -155,9 +156,8 @@ function givenLabel(step: Step, args: Arguments, { description }: BoundDevice): 
     return label === key.locator.label ? undefined : { ...key.locator, label };
   }
   const keys = Object.values(spec.outputs).filter(({ type }) => type === 'key');
-  const isSecret = spec.effect === 'create' && keys.length > 0 && args['public-key'] === undefined;
   // The step that generates new material for a KMS key finds its own earlier key by the label.
-  if (!isSecret || spec.role?.kind === 'renew' || typeof args.label !== 'string') return undefined;
+  if (!createsSecret(step) || spec.role?.kind === 'renew' || typeof args.label !== 'string') return undefined;
   return { serial: description.serial, class: keys.length > 1 ? 'private' : 'secret', label: labelHex(args.label) };
 }
 

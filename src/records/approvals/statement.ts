@@ -161,7 +161,11 @@ export function subjectOf(
   { labels = [], waves = [], decisions = [] }: Partial<ItemFacts> = {},
 ): ApprovalSubject {
   const isStage = plan.migration !== undefined;
-  const final = isStage ? finalSentences(plan, { namesInputs: false }) : fixedUsageSentences(plan);
+  // The action and the effects of a single playbook already say what it destroys.
+  const lasting = plan.effects?.filter(({ fate }) => fate !== 'destroyed');
+  const final = isStage
+    ? finalSentences(plan, { namesInputs: false })
+    : [...finalEffectSentences(lasting), ...fixedUsageSentences(plan)];
   const scope = { inputs: plan.inputs, steps: {} };
   const statement = approval?.statement?.map((part) =>
     typeof part === 'string' ? part : String(part.evaluate(scope)),

@@ -3,6 +3,7 @@
  * other items that were begun, the objects that the run created are deleted.
  */
 
+import { whyFinal } from '../../plan/steps/lasting-steps.ts';
 import { whyLeftOut } from '../../plan/steps/left-out-steps.ts';
 import type { Playbook, Scope, Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
@@ -16,7 +17,7 @@ import { recallSteps } from '../step/recall-steps.ts';
 import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
 import type { StepRun } from '../step/step-runner.ts';
 import { undoSteps } from '../step/step-runner.ts';
-import { listFiles, whyFinal } from '../step/undo.ts';
+import { listFiles } from '../step/undo.ts';
 
 interface CancelledRun extends StepRun, ItemRun, HistoryRun {
   readonly contestedKeys: Pick<ContestedKeys, 'doubt'>;
@@ -116,7 +117,7 @@ export function isComplete(playbook: Playbook, block: 'prepare' | 'each', { valu
   const isDone = ({ id }: Step): boolean => id in values.steps;
   return (
     steps.some((step) => step.spec.effect === 'destroy' && isDone(step)) ||
-    whyFinal({ each: steps }, new Set(Object.keys(values.steps))) !== null ||
+    whyFinal(steps.filter(isDone)) !== null ||
     steps.every((step) => step.spec.effect === 'read' || isDone(step) || whyLeftOut(step, playbook, values) !== null)
   );
 }

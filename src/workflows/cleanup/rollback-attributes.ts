@@ -3,23 +3,30 @@
  * steps that run once can change the same key. A key can get its attributes back although its copy stays.
  */
 import { inOrder } from '../../device/in-parallel.ts';
-import { changeInWords } from '../../primitives/keys/attribute-change.ts';
-import { type Locator, labelText, locatorDigest, locatorName, shownName } from '../../primitives/keys/key-record.ts';
+import { NAME_PARTS, type NamePart, searchedAs } from '../../plan/steps/lasting-names.ts';
+import { changeInWords, isRenaming } from '../../primitives/keys/attribute-change.ts';
+import {
+  isKeyRef,
+  type Locator,
+  labelText,
+  locatorDigest,
+  locatorName,
+  shownName,
+} from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
-import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
+import type { StoredItem } from '../../records/journal/journal.ts';
 import { hasKeptItsCopy } from '../../records/ledger/run-facts.ts';
 import type { StopSwitch } from '../calls/stop-switch.ts';
 import { Suspension } from '../calls/suspension.ts';
 import { type ChangedKey, presentName } from '../step/attribute-history.ts';
 import {
-  type HarmlessNames,
   judgeRestoration,
   type Restoration,
   type RollbackTerms,
   restoreAttributes,
 } from '../step/restore-attributes.ts';
 import type { UndoRun } from '../step/undo.ts';
-import type { RollbackItem } from './rollback-judgement.ts';
+import type { JudgeOptions, RollbackItem } from './rollback-judgement.ts';
 
 type RestoringRun = UndoRun & { readonly concurrency: number; readonly stop: StopSwitch };
 
@@ -27,30 +34,67 @@ type RestoringRun = UndoRun & { readonly concurrency: number; readonly stop: Sto
 const indexOf = (position: number): number => -2 - position;
 
 export const hasRenamed = (keys: readonly ChangedKey[]): boolean =>
-  keys.some(({ attributes }) => attributes.some(({ name }) => name === 'label'));
+  keys.some(({ attributes }) => attributes.some(isRenaming));
+
+interface Changes extends Pick<JudgeOptions, 'ownKeys' | 'override'> {
+  readonly existingKeys: readonly ChangedKey[];
+}
 
 /** `isUndone` says whether the rollback covers the item or the key with this index. */
-export async function harmlessNames(
-  { journal }: RestoringRun,
-  keys: readonly ChangedKey[],
-  ownKeys: ReadonlyMap<string, ChangedKey>,
+export async function termsOf(
+  run: RestoringRun,
+  { existingKeys, ownKeys, override }: Changes,
   isUndone: (index: number) => boolean,
-): Promise<HarmlessNames> {
-  const names = new Map<string, Locator[]>();
-  if (!hasRenamed(keys)) return names;
-  const add = (key: Locator): void => addTo(names, key.label, key);
-  for (const [position, changed] of keys.entries()) {
-    add(changed.names[0]);
-    if (isUndone(indexOf(position))) add(presentName(changed));
+): Promise<RollbackTerms> {
+  const [harmless, staying] = [new Map<string, Locator[]>(), new Map<string, Locator[]>()];
+  const terms = { harmless, staying, isOverridden: override !== undefined };
+  if (!hasRenamed(existingKeys)) return terms;
+  const searches = (key: Locator, parts = NAME_PARTS): readonly string[] =>
+    parts.flatMap((part) => searchedAs(key, part, run.plan.inputs) ?? []);
+  const add = (key: Locator): void => addTo(harmless, key.label, key);
+  const keep = (key: Locator, parts = NAME_PARTS): void => {
+    for (const search of searches(key, parts)) addTo(staying, search, key);
+  };
+  for await (const { item } of run.journal.items()) if (item.source.kind === 'key') add(item.source.record.locator);
+  for (const { item, name } of createdKeysOf(run)) {
+    const changed = ownKeys.get(locatorName(name));
+    (item !== null && isUndone(item) ? add : keep)(changed === undefined ? name : presentName(changed));
   }
-  for await (const stored of journal.items()) {
-    const { source, index } = stored.item;
-    if (source.kind === 'key') add(source.record.locator);
-    const copy = isUndone(index) ? targetKeyOf(stored)?.locator : undefined;
-    const changed = copy && ownKeys.get(locatorName(copy));
-    if (copy !== undefined) add(changed === undefined ? copy : presentName(changed));
+
+  // A key that cannot get its own name back stays in the way of the key whose name it has taken.
+  const wanted = new Set(existingKeys.flatMap((key) => searches(key.names[0], renamedParts(key))));
+  const inTheWay = new Set<{ readonly key: ChangedKey; readonly part: NamePart }>();
+  for (const [position, key] of existingKeys.entries()) {
+    add(key.names[0]);
+    add(presentName(key));
+    if (!isUndone(indexOf(position))) keep(presentName(key), renamedParts(key));
+    else
+      for (const part of renamedParts(key))
+        if (searches(presentName(key), [part]).some((search) => wanted.has(search))) inTheWay.add({ key, part });
   }
-  return names;
+  for (let before = -1; inTheWay.size !== before; ) {
+    before = inTheWay.size;
+    const judge = async (entry: { readonly key: ChangedKey; readonly part: NamePart }) =>
+      [entry, await judgeRestoration(run, entry.key, terms)] as const;
+    for await (const [entry, { changes }] of inOrder([...inTheWay], run.concurrency, judge)) {
+      if (changes.some(({ name }) => name === entry.part)) continue;
+      keep(presentName(entry.key), [entry.part]);
+      inTheWay.delete(entry);
+    }
+  }
+  return terms;
+}
+
+const renamedParts = (key: ChangedKey): readonly NamePart[] =>
+  NAME_PARTS.filter((part) => key.names[0][part] !== presentName(key)[part]);
+
+function* createdKeysOf({ journal, playbook }: RestoringRun): Iterable<{ item: number | null; name: Locator }> {
+  const steps = [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
+  const creating = new Set(steps.flatMap(({ id, spec }) => (spec.effect === 'create' ? id : [])));
+  for (const { entry } of journal.entries({ kinds: ['outcome'] }))
+    if (entry.kind === 'outcome' && entry.result === 'applied' && creating.has(entry.call.step))
+      for (const { locator } of Object.values(entry.outputs ?? {}).filter(isKeyRef))
+        yield { item: entry.call.item, name: locator };
 }
 
 /** Only reads. A key has two rows if some of its attributes are restored and others stay. */

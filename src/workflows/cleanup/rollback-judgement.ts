@@ -9,6 +9,7 @@ import { FILES } from '../../device/built-in/built-ins.ts';
 import { readIfThere, refOn } from '../../device/proof/material.ts';
 import { prove } from '../../device/proof/prove.ts';
 import { adoptOutputs } from '../../plan/selection/sources.ts';
+import { type Keeping, keepingOf } from '../../plan/steps/lasting-steps.ts';
 import { isTemplateKnown, namedSteps, previewArguments } from '../../plan/steps/preview-arguments.ts';
 import { isKept } from '../../plan/steps/routes.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
@@ -32,7 +33,6 @@ import { type ItemRun, itemContext, readSource } from '../step/item-context.ts';
 import { type GatedRun, whyResultsStay } from '../step/pass-gate.ts';
 import type { Restoration } from '../step/restore-attributes.ts';
 import type { SequenceContext, SourceKey } from '../step/sequence-context.ts';
-import { whyFinal } from '../step/undo.ts';
 import { keysIn, requireDeletable, secretKeys } from './deletable-keys.ts';
 import { renamedSource, withKeyNamed, withSourceNamed } from './renamed-source.ts';
 
@@ -137,25 +137,32 @@ export async function judgeItem(run: JudgedRun, planned: StoredItem, options: Ju
   });
   // An interrupted rollback may have deleted the objects of a key without recording that the key is rolled back.
   const isDeleted = recorded.length === 0 && created.length > 0 && stored.state === 'migrated';
-  const prepared = calls.length > 0 ? whyPreparedKeyStays(item) : null;
-  if (recorded.length === 0 && unclear === null && prepared === null && !isDeleted) return null;
+  const whyKept = (results: readonly RecordedCall[], yieldsTo: Keeping['yieldsTo']): string | null => {
+    const keeping = keepingOf(run.playbook, { source: item.source, called: stepsOf(calls), created: stepsOf(results) });
+    return keeping?.yieldsTo === yieldsTo ? keeping.reason : null;
+  };
+  const isPrepared = calls.length > 0 && item.source.kind === 'key' && item.source.preparedKey !== undefined;
+  if (recorded.length === 0 && unclear === null && !isPrepared && !isDeleted) return null;
   let source: SourceKey | null = null;
   let creations: readonly RecordedCall[] = recorded;
   let overridden: string | null = null;
-  const final = whyFinal(run.playbook, new Set(calls.map(({ step }) => step.id)));
-  let stays = unclear ?? prepared ?? final ?? reasonToStay(run, item, recorded);
+  let stays = unclear ?? whyKept(recorded, 'nothing') ?? reasonToStay(run, item, recorded);
   const steps: Record<string, Outputs> = Object.fromEntries(calls.map(({ step, outputs }) => [step.id, outputs]));
   const newContext = (): SequenceContext =>
     itemContext(run, item, { source, prepared: { ...options.prepared, ...steps } });
   try {
     if (stays === null && !isDeleted) {
       Object.assign(steps, await findKeysAgain(run, recorded, newContext()));
-      const objection = await whyResultsStay(run, item, recorded, {
-        context: newContext(),
-        isRollback: true,
-        restored,
-        finishedAt: recorded.some(({ step }) => makesKey(step)) ? endOfWork(run, item) : undefined,
-      });
+      const kept = whyKept(recorded, 'deletion') && whyKept(await remaining(run, newContext(), recorded), 'deletion');
+      if (kept !== null) throw new KeyferryError('data-at-risk', kept);
+      const objection =
+        whyKept(recorded, 'override') ??
+        (await whyResultsStay(run, item, recorded, {
+          context: newContext(),
+          isRollback: true,
+          restored,
+          finishedAt: recorded.some(({ step }) => makesKey(step)) ? endOfWork(run, item) : undefined,
+        }));
       if (objection !== null && options.override === undefined) throw new KeyferryError('data-at-risk', objection);
       overridden = objection;
       // A source that still lacks its name or its uses cannot be compared. The journal has its fingerprint.
@@ -208,10 +215,7 @@ function endOfWork({ journal }: JudgedRun, { index }: PlanItem): number {
   return end;
 }
 
-const whyPreparedKeyStays = ({ source }: PlanItem): string | null =>
-  source.kind === 'key' && source.preparedKey !== undefined
-    ? `keyferry never deletes or empties the prepared key ${source.preparedKey}`
-    : null;
+const stepsOf = (calls: readonly RecordedCall[]): readonly Step[] => calls.map(({ step }) => step);
 
 /** If the search fails for this key, the judgement meets the failure again, and reports it. */
 async function underPresentName(

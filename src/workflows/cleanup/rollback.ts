@@ -7,6 +7,7 @@
 
 import type { Outputs } from '../../device/adapter.ts';
 import { inOrder } from '../../device/in-parallel.ts';
+import { whyKeptWithoutItem } from '../../plan/steps/lasting-steps.ts';
 import { changesAttributes } from '../../plan/steps/preview-changes.ts';
 import { isDeletedAgain } from '../../plan/steps/routes.ts';
 import type { Scope, Step } from '../../playbook/model.ts';
@@ -20,7 +21,7 @@ import { Suspension } from '../calls/suspension.ts';
 import { type ChangedKey, changedKeysOf } from '../step/attribute-history.ts';
 import type { Restoration } from '../step/restore-attributes.ts';
 import { type UndoRun, undoAll } from '../step/undo.ts';
-import { endChangedItem, harmlessNames, hasRenamed, planRestorations, restoreAgreed } from './rollback-attributes.ts';
+import { endChangedItem, hasRenamed, planRestorations, restoreAgreed, termsOf } from './rollback-attributes.ts';
 import { type JudgedRun, type JudgeOptions, judgeItem, objectsOf, type RollbackItem } from './rollback-judgement.ts';
 
 interface RollbackRun extends JudgedRun, UndoRun {
@@ -33,12 +34,12 @@ const STATES: readonly ItemState[] = ['migrated', 'replaced', 'needs-attention',
 
 /** Checks all keys of the run, from the last to the first. Changes neither the devices nor the journal. */
 export async function* planRollback(run: RollbackRun, override: string | undefined): AsyncIterable<RollbackItem> {
-  const prepared = preparedOutputs(run);
-  yield* resultsOfPrepare(run, prepared);
+  const prepared = outputsOf(run, 'prepare');
+  yield* resultsWithoutItem(run, { ...prepared, ...outputsOf(run, 'finally') });
   try {
     const keys = await keysOf(run);
     const options = { prepared, override, ...keys };
-    // A key can get its label back if the key that has it goes. A first pass finds out which keys do.
+    // A key can get its name back if the key that has it goes. A first pass finds out which keys do.
     const undone = new Set<number | null>();
     if (hasRenamed(keys.existingKeys))
       for await (const { index, stays } of plannedRows(run, options, () => true)) if (stays === null) undone.add(index);
@@ -54,8 +55,7 @@ async function* plannedRows(
   { existingKeys, ...options }: Omit<JudgeOptions, 'isPlan'> & { readonly existingKeys: readonly ChangedKey[] },
   isUndone: (index: number) => boolean,
 ): AsyncIterable<RollbackItem> {
-  const harmless = await harmlessNames(run, existingKeys, options.ownKeys, isUndone);
-  const terms = { harmless, isOverridden: options.override !== undefined };
+  const terms = await termsOf(run, { ...options, existingKeys }, isUndone);
   const restorations = new Map<string, Restoration>();
   for await (const { restoration, rows } of planRestorations(run, existingKeys, terms)) {
     restorations.set(locatorName(restoration.changed.names[0]), restoration);
@@ -85,11 +85,10 @@ export async function recordRollback(journal: Journal, items: readonly number[],
  */
 export async function rollBack(run: RollbackRun): Promise<void> {
   const { agreedItems, override } = recordedScope(run.journal);
-  const prepared = preparedOutputs(run);
+  const prepared = outputsOf(run, 'prepare');
   const { existingKeys, ownKeys } = await keysOf(run);
-  const harmless = await harmlessNames(run, existingKeys, ownKeys, (index) => agreedItems.has(index));
-  const terms = { agreedItems, harmless, isOverridden: override !== undefined };
-  const changedItems = await restoreAgreed(run, existingKeys, terms);
+  const terms = await termsOf(run, { existingKeys, ownKeys, override }, (index) => agreedItems.has(index));
+  const changedItems = await restoreAgreed(run, existingKeys, { ...terms, agreedItems });
   const options = { prepared, override, isPlan: false, ownKeys };
   const undo = async (stored: StoredItem): Promise<void> => {
     const { index } = stored.item;
@@ -188,29 +187,21 @@ const forRollback = (step: Step): Step => ({
   spec: { ...step.spec, undo: step.spec.undo?.map((call) => ({ ...call, with: { ...call.with, ...call.rollback } })) },
 });
 
-/** Reads the outputs of the `prepare` block from the journal, by step id. */
-function preparedOutputs({ journal }: RollbackRun): Scope['steps'] {
+/** Reads the outputs of a block that runs once from the journal, by step id. */
+function outputsOf({ journal }: RollbackRun, block: 'prepare' | 'finally'): Scope['steps'] {
   const steps: Record<string, Outputs> = {};
-  for (const { entry } of journal.entries({ kinds: ['outcome'], scopes: ['prepare'] }))
+  for (const { entry } of journal.entries({ kinds: ['outcome'], scopes: [block] }))
     if (entry.kind === 'outcome' && entry.result === 'applied') steps[entry.call.step] = entry.outputs ?? {};
   return steps;
 }
 
-/**
- * Yields the keys that `prepare` created as results of the run. They are never deleted, because they may be the only
- * copies.
- */
-function* resultsOfPrepare({ playbook }: RollbackRun, prepared: Scope['steps']): Iterable<RollbackItem> {
-  const { prepare, each, afterEach, finally: last } = playbook;
-  for (const step of prepare) {
-    const outputs = prepared[step.id];
-    if (
-      outputs === undefined ||
-      step.spec.effect !== 'create' ||
-      isDeletedAgain(step, [...each, ...afterEach, ...last])
-    )
+/** Yields the keys that `prepare` and `finally` created as results of the run. */
+function* resultsWithoutItem({ playbook }: RollbackRun, results: Scope['steps']): Iterable<RollbackItem> {
+  const steps = [...playbook.prepare, ...playbook.each, ...playbook.afterEach, ...playbook.finally];
+  for (const step of steps) {
+    const [outputs, stays] = [results[step.id], whyKeptWithoutItem(step)];
+    if (outputs === undefined || stays === null || step.spec.effect !== 'create' || isDeletedAgain(step, steps))
       continue;
-    const stays = `step ${step.id} created it without a source key, so it may be the only copy`;
     for (const { device, object } of objectsOf(step, outputs))
       yield { index: null, key: step.id, label: object, objects: [{ device, object }], stays };
   }

@@ -297,11 +297,8 @@ export async function whyResultsStay(
   { context, isRollback, restored, finishedAt }: Undoing,
 ): Promise<string | null> {
   const facts = new Set(results.map(({ step }) => factOf(step, run.playbook)));
-  if (isRollback && facts.has('successor'))
-    return 'this successor is the only copy of its key, and data may be encrypted under it; if nobody uses it, delete it by hand';
   if (source.kind === 'file') {
     if (!isRollback || results.length === 0) return null;
-    if (!facts.has('result') && !facts.has('result-in-place')) return 'it came from a file that may no longer exist';
     const path = run.moved?.today(source.path) ?? source.path;
     const digest = results.map(({ outputs }) => outputs.digest).findLast((value) => typeof value === 'string');
     return await refusalOf(run, { loss: 'file', path, digest });

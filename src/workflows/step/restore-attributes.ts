@@ -5,8 +5,8 @@
 
 import { materialOf, oldKeyHas, readIfThere, refOn } from '../../device/proof/material.ts';
 import { retiringRun } from '../../gate/retirement/retiring-run.ts';
+import { NAME_PARTS, searchedAs } from '../../plan/steps/lasting-names.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { lossesIn, NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import {
   type AttributeChange,
   changeInWords,
@@ -48,14 +48,13 @@ export interface Restoration {
 }
 
 export interface RollbackTerms {
-  /** True if the operator restores uses in spite of a retirement, and labels although other keys have them. */
+  /** True if the operator restores uses in spite of a retirement, and names although other keys have them. */
   readonly isOverridden: boolean;
-  /** The keys that may have an earlier label: they had it before the run too, or the rollback takes it from them. */
-  readonly harmless: HarmlessNames;
+  /** Maps a label, in hex, to the keys that had it before the run too, or that the run has given it. */
+  readonly harmless: ReadonlyMap<string, readonly Locator[]>;
+  /** Maps `searchedAs` to the keys that the run has given this label or id, and that will keep it. */
+  readonly staying: ReadonlyMap<string, readonly Locator[]>;
 }
-
-/** Maps a label, in hex, to keys. */
-export type HarmlessNames = ReadonlyMap<string, readonly Locator[]>;
 
 /** Only reads. `rollback` is absent if a failed item is undone, which also deletes the keys that it has created. */
 export async function judgeRestoration(
@@ -80,7 +79,7 @@ export async function judgeRestoration(
       const obstacle = whyNotRestorable(history, record) ?? (await whyNameIsTaken(run, changed, history));
       const objection =
         obstacle === null
-          ? (whyRetired(run, changed, history) ?? (await whyLabelIsTaken(run, changed, history, rollback)))
+          ? (whyRetired(run, changed, history) ?? (await whyPartIsTaken(run, changed, history, rollback)))
           : null;
       if (objection !== null && isOverridden) overridden.push(objection);
       const reason = obstacle ?? (isOverridden ? null : objection);
@@ -131,25 +130,33 @@ function whyNotRestorable({ name, before, after }: AttributeHistory, record: Key
 }
 
 async function whyNameIsTaken(run: GatedRun, changed: ChangedKey, history: AttributeHistory): Promise<string | null> {
-  if (!isRenaming(history)) return null;
-  const bound = boundDevice(run.devices, changed.holder);
-  const name = { ...changed.names[0], fingerprint: null, uniqueId: undefined };
-  const namesake = await readIfThere(bound, refOn(bound, name));
-  const isTaken = namesake !== null && locatorName(namesake.locator) === locatorName(name);
+  const isTaken = isRenaming(history) && (await isThere(run, changed.holder, changed.names[0]));
   return isTaken ? 'another key has its earlier name now' : null;
 }
 
-async function whyLabelIsTaken(
-  { gate, plan }: GatedRun,
-  { names: [first] }: ChangedKey,
+async function isThere(run: GatedRun, holder: string, locator: Locator): Promise<boolean> {
+  const bound = boundDevice(run.devices, holder);
+  const namesake = await readIfThere(bound, refOn(bound, { ...locator, fingerprint: null, uniqueId: undefined }));
+  return namesake !== null && locatorName(namesake.locator) === locatorName(locator);
+}
+
+/** Many tokens give one id to unrelated keys, so an id counts as taken only if the run has given it away. */
+async function whyPartIsTaken(
+  run: GatedRun,
+  { names: [first], holder }: ChangedKey,
   { name }: AttributeHistory,
   rollback: RollbackTerms | undefined,
 ): Promise<string | null> {
-  if (name !== 'label' || rollback === undefined || lossesIn(plan.inputs.allow_lost).includes(NAME_LOSS)) return null;
-  const [id] = await gate.idsWithLabel(first, rollback.harmless.get(first.label));
+  const part = NAME_PARTS.find((each) => each === name);
+  const search = part && searchedAs(first, part, run.plan.inputs);
+  if (!search || rollback === undefined) return null;
+  let id: string | undefined;
+  for (const other of rollback.staying.get(search) ?? []) if (await isThere(run, holder, other)) id = other.id;
+  if (part === 'label') id ??= (await run.gate.idsWithLabel(first, rollback.harmless.get(first.label)))[0];
   if (id === undefined) return null;
-  const way = 'rename that key first, or use --override if all applications search by id';
-  return `another key${id && ` (id ${id})`} has its earlier label, so applications may get the wrong one; ${way}`;
+  const [which, otherPart] = part === 'label' ? [id && ` (id ${id})`, 'id'] : ['', 'label'];
+  const way = `rename that key first, or use --override if all applications search by ${otherPart}`;
+  return `another key${which} has its earlier ${part}, so applications may get the wrong one; ${way}`;
 }
 
 /** A retirement relies on the uses that it has found off, and the ledger knows the retired key by its name. */

@@ -4,9 +4,9 @@
  */
 
 import type { Outputs } from '../../device/adapter.ts';
-import { isFinalChange } from '../../plan/steps/lasting-steps.ts';
+import { whyFinal } from '../../plan/steps/lasting-steps.ts';
 import { isKept } from '../../plan/steps/routes.ts';
-import type { Playbook, Step } from '../../playbook/model.ts';
+import type { Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { isRenaming } from '../../primitives/keys/attribute-change.ts';
 import { locatorName } from '../../primitives/keys/key-record.ts';
@@ -31,7 +31,7 @@ type Undoing = Extract<SequenceEvent, 'undone' | 'undo.failed'>;
 
 export async function undo(run: UndoRun, context: SequenceContext): Promise<Undoing> {
   const final =
-    whyFinal(run.playbook, new Set(Object.keys(context.steps))) ??
+    whyFinal(run.playbook.each.filter(({ id }) => Object.hasOwn(context.steps, id))) ??
     (await restoreSource(run, context)) ??
     (await whyCopyStays(run, context));
   if (final !== null) return await keepInUse(run, context, final);
@@ -103,16 +103,6 @@ export async function undoAll(run: UndoRun, context: SequenceContext): Promise<U
   if (isClean) context.completeUndo(reasonAfterUndo(context));
   context.releaseObjects();
   return isClean ? 'undone' : 'undo.failed';
-}
-
-/**
- * Returns null unless a step has changed the item's key for good. What the run created for the key is in use then.
- * `steps` contains the ids of the steps that have run.
- */
-export function whyFinal({ each }: Pick<Playbook, 'each'>, steps: ReadonlySet<string>): string | null {
-  const step = each.find((candidate) => steps.has(candidate.id) && isFinalChange(candidate));
-  if (step === undefined) return null;
-  return `step ${step.id} (${step.target}.${step.action}) cannot be undone, so everything that the run created for this key stays`;
 }
 
 /** Deletes only temporary objects, such as wrapping keys. */
