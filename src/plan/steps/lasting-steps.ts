@@ -47,7 +47,7 @@ const ONLY_COPY =
 const establishes = (steps: readonly Step[], ...facts: readonly string[]): boolean =>
   steps.some(({ spec }) => facts.includes(spec.establishes ?? ''));
 
-/** Returns null unless one of the steps has changed the item's key for good. All results of the item are in use then. */
+/** Returns null unless a step has changed the item's key for good. All results of the item are in use then. */
 export function whyFinal(called: readonly Step[]): string | null {
   const step = called.find(({ spec }) => spec.effect === 'change' && spec.pointOfNoReturn);
   if (step === undefined) return null;
