@@ -4,7 +4,9 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
+import { isHarmless } from '../../src/cli/commands/plan.ts';
 import type { PlanDocument, PlannedEffect } from '../../src/operations/report/documents.ts';
+import { readPlanFile } from '../../src/plan/saved/plan-file.ts';
 import { deleteFromHsm, inHsm } from '../sequences/device-keys.ts';
 import { screenOf } from '../support/files/listed-data.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
@@ -169,6 +171,15 @@ async function keptBy(fixture: Fixture): Promise<Kept> {
 
 test.each(ROWS)('%s', async (_, blocks, kept) => {
   expect(await keptBy(await ownMove(blocks))).toEqual(kept);
+});
+
+test.each([
+  ['agrees to a renaming', [RENAME], true],
+  ['does not agree to a rotation', [RENAME, generate(LABEL)], false],
+])('on a simulator, Enter %s', async (_, each, isEnterYes) => {
+  const fixture = await ownMove({ each });
+  await fixture.exitsWith(0, 'plan', 'own.yaml', '--out', 'own.plan');
+  expect(isHarmless((await readPlanFile(join(fixture.dir, 'own.plan'))).head)).toBe(isEnterYes);
 });
 
 test('a second rollback restores the labels after somebody has deleted the new keys', async () => {
