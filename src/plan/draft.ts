@@ -28,6 +28,8 @@ export interface Draft {
   readonly reasons: string[];
   /** The findings that block the item, each reason once. */
   readonly blocks: Finding[];
+  /** True if the successor is a key that no recorded run has generated. */
+  isAdopted?: boolean;
   /** True if the devices have no mechanism that could move the key. */
   lacksMechanism?: boolean;
   /** True for a blocked file whose old key a run has switched off. */

@@ -65,6 +65,7 @@ export async function planFindings(
   blocks.push(
     ...quorumProblems(playbook, approvers, context.planScope),
     ...canaryProblems(playbook),
+    ...rollbackProblems(playbook),
     ...prepareProblems(placesOf(playbook, devices)),
   );
   warnings.push(...stepWarnings(playbook, context.planScope, exposesPlaintext), ...deviceWarnings(playbook, devices));
@@ -138,6 +139,18 @@ function quorumProblems(playbook: Playbook, approvers: Approvers, scope: Scope):
         ]
       : [],
   );
+}
+
+/** A rollback undoes each step as its adapter declares, so a playbook must not promise another action. */
+function rollbackProblems({ prepare, each, afterEach, finally: last }: Playbook): string[] {
+  return [...prepare, ...each, ...afterEach, ...last].flatMap((step) => {
+    const { rollback, target, spec } = step;
+    if (rollback === null) return [];
+    const undoing = setsAttribute(spec) ? [step.action] : (spec.undo ?? []).map(({ action }) => action);
+    if (rollback.target === target && undoing.includes(rollback.action)) return [];
+    const fault = `no rollback would run ${rollback.target}.${rollback.action}`;
+    return stepSentence(step, `${fault}; remove its field rollback, and put that action into a playbook of its own`);
+  });
 }
 
 function canaryProblems(playbook: Playbook): string[] {

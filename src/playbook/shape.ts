@@ -56,7 +56,7 @@ const retry: ObjectShape = {
 
 const rollback: ObjectShape = {
   kind: 'object',
-  description: 'the action that undoes this step',
+  description: 'names the action with which keyferry undoes this step; a plan refuses any other',
   fields: { do: required(ACTION), with: optional(ARGUMENTS) },
 };
 

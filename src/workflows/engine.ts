@@ -11,7 +11,7 @@ import { devicesToUndo } from '../records/plans/work.ts';
 import { removeLateObjects } from './cleanup/late-calls.ts';
 import { planRollback, recordRollback } from './cleanup/rollback.ts';
 import type { RollbackItem } from './cleanup/rollback-judgement.ts';
-import { entryOf } from './run/dropped-items.ts';
+import { announce, entryOf } from './run/dropped-items.ts';
 import { type LastPhase, lastPhase } from './run/last-phase.ts';
 import { ENDING_EVENTS } from './run/run.machine.ts';
 import { RunContext } from './run/run-context.ts';
@@ -56,7 +56,10 @@ export async function startRun(options: StartOptions): Promise<RunHandle> {
     items: options.plan.items,
   });
   // These items end before any other work begins, because a later process knows only what the journal says.
-  for (const [item, objection] of options.objections ?? []) owned.journal.note(entryOf(item, objection, head));
+  for (const [item, objection] of options.objections ?? []) {
+    owned.journal.note(entryOf(item, objection, head));
+    announce(options.observer, options.plan.items[item], objection);
+  }
   return begin(new RunContext(options, owned, { generation: 1, isResumed: false }), null);
 }
 

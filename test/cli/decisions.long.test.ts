@@ -259,14 +259,14 @@ describe('a disposition', () => {
     await fixture.migrate(0);
   });
 
-  test('outdates a saved plan only if it changes what a stage does', async () => {
+  test('takes a key out of a saved plan only if it changes what a stage does', async () => {
     const fixture = await mixed();
     await fixture.json(0, 'migrate', '--out', 'all.plan');
     fixture.describe(entries('keys: [free-0001], disposition: replace'));
-    expect(await fixture.keyferry('migrate', 'all.plan', '--yes')).toMatchObject({
-      code: 3,
-      stderr: expect.stringContaining('free-0001: its disposition is replace now'),
-    });
+    const { stages } = await fixture.migrate(3, 'all.plan', '--dry-run');
+    expect(stages.flatMap(({ blocked }) => blocked)).toMatchObject([
+      { examples: ['free-0001'], reason: expect.stringContaining('its disposition is replace now') },
+    ]);
     fixture.describe(
       entries(
         'keys: [free-0001], disposition: move, allow-lost: sign, hmac-hash: sha256, subject: CN=free',
@@ -366,7 +366,7 @@ describe('the disposition destroy', () => {
         ['retire', '--step', '3', '--yes'],
         ['resume', 'latest'],
       ])
-        expect(await refusal(fixture, ...command)).toContain(`${place} (kept-001). Nothing was done.`);
+        expect(await refusal(fixture, ...command)).toContain(`${place} (kept-001). The run keeps its remaining keys.`);
       expect(await fixture.labels('source')).toHaveLength(3);
       fixture.describe(STATED + lines.replace('kept-001', 'kept-0001'));
       fixture.write('leave.csv', 'label,by,reason\nkept-0001,Anna,the shop still needs it\n');
@@ -390,7 +390,10 @@ describe('the disposition destroy', () => {
     for await (const [text] of output) if (`${text}`.includes('waits for 2 approvals')) break;
     describeWith('kept-001');
     await fixture.sign();
-    expect((await result).stderr).toMatch(/kept-0001 stays: .* may be meant to keep it: .*leave.csv:2 \(kept-001\)/);
+    expect(await result).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/meant to keep a key: .*leave.csv:2 \(kept-001\)/),
+    });
     expect(await fixture.labels('source')).toHaveLength(3);
   });
 

@@ -34,7 +34,7 @@ test.each<[string, readonly string[], (fixture: MigrationFixture) => void]>([
   ['no longer in keys.csv', ['pay-0002'], (fixture) => fixture.write('keys.csv', 'label,wave\npay-0002,1\n')],
   ['in another wave', ['pay-0002'], (fixture) => fixture.write('keys.csv', 'label,wave\npay-0001,2\npay-0002,1\n')],
   [
-    'another name now',
+    'it now becomes "first',
     ['pay-0002'],
     (fixture) => fixture.write('keys.csv', 'label,wave,new-label\npay-0001,1,first\npay-0002,1,\n'),
   ],
@@ -48,7 +48,6 @@ test.each<[string, readonly string[], (fixture: MigrationFixture) => void]>([
     },
   ],
   ['a quorum of 3', [], (fixture) => fixture.describe(`${LISTS}\napproval: { quorum: 3 }`)],
-  ['cannot be read', [], (fixture) => fixture.describe('leave: [')],
   [
     'no longer names target',
     [],
@@ -57,7 +56,8 @@ test.each<[string, readonly string[], (fixture: MigrationFixture) => void]>([
 ])('a resumed run skips a key, and says "%s"', async (reason, moved, edit) => {
   const fixture = await signedMove();
   edit(fixture);
-  expect((await fixture.keyferry('resume')).stderr).toMatch(new RegExp(`pay-0001 stays: .*${reason}`));
+  const { code, stderr } = await fixture.keyferry('resume');
+  expect([code, stderr]).toEqual([1, expect.stringMatching(`pay-0001 stays: .*${reason}`)]);
   expect(await fixture.labels('target')).toEqual(moved);
 });
 

@@ -194,7 +194,7 @@ describe('into another Vault', () => {
     const fixture = new Fixture('vault');
     fixture.create('orders', 1);
     await fixture.json(0, 'migrate', '--out', 'move.plan');
-    const signals = [{ signal: 'SIGKILL', kind: 'outcome', nth: 1 }] as const;
+    const signals = [{ signal: 'SIGKILL', kind: 'intent', action: 'import-versions', nth: 2, isStored: true }] as const;
     const killed = await startCli(['migrate', 'move.plan', '--yes'], { cwd: fixture.dir, signals }).result;
     expect(killed.signal).toBe('SIGKILL');
     fixture.rotate('source', 'orders');
@@ -242,7 +242,7 @@ describe('an AES key that is deleted and created again', () => {
     expect(killed.signal).toBe('SIGKILL');
     recreate(fixture);
     const { code, stdout, stderr } = await fixture.keyferry('resume');
-    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('has different key material')]);
+    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('another key now has')]);
     expect((await fixture.labels('target')).filter((label) => label.startsWith('orders'))).toEqual([]);
   });
 

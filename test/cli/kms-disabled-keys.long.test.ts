@@ -41,11 +41,11 @@ test('a renewal skips a disabled key and names its expiry, unless the operator c
   expect(await renewed()).toEqual([true, true]);
 });
 
-test('a key that is disabled after the plan is skipped too', async () => {
+test('a key that is disabled after the plan is not renewed either', async () => {
   const { expiry, disable, renewed, screenOf } = await imported();
   await screenOf(0, 'plan', 'kms-reimport', ...ROLES, '--out', 'plan.json');
   await disable();
-  expect(await screenOf(0, 'run', 'plan.json', '--yes')).toContain(`is disabled, and its material expires ${expiry}`);
+  expect(await screenOf(1, 'run', 'plan.json', '--yes')).toContain(`is disabled, and its material expires ${expiry}`);
   expect(await renewed()).toEqual([false, true]);
 });
 
@@ -56,8 +56,6 @@ test('without the check in the playbook, the plan blocks the key, and a saved pl
   await screenOf(0, 'plan', 'own.yaml', ...ROLES, '--out', 'plan.json');
   await disable();
   expect(await screenOf(3, 'plan', 'own.yaml', ...ROLES)).toContain('An import may enable it');
-  expect(await screenOf(1, 'run', 'plan.json', '--yes')).toContain(
-    'nothing was imported, because an import may enable',
-  );
+  expect(await screenOf(1, 'run', 'plan.json', '--yes')).toContain('An import may enable it');
   expect((await renewed())[0]).toBe(false);
 });

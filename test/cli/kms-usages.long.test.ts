@@ -133,7 +133,7 @@ test('a resumed run follows its rows, and skips a key whose cell has changed sin
   await fixture.migrate(4);
   await fixture.sign();
   fixture.write('keys.csv', 'label,kms-usage\nmail,ENCRYPT_DECRYPT\nseal,ENCRYPT_DECRYPT\n');
-  expect(await screenOf(fixture, 'resume')).toMatch(/seal stays: .*its decision under kms-usage has changed/);
+  expect(await screenOf(fixture, 'resume')).toMatch(/seal stays: .*its kms-usage is now ENCRYPT_DECRYPT/);
   expect(await fixture.labels('target')).toEqual(['mail']);
   expect(await fixture.labels('target', 'key.decrypt')).toEqual(['mail']);
 });

@@ -140,26 +140,20 @@ test('a plan file and its retry import no key under a label that was taken since
   expect(await fixture.labels('target')).toEqual(['master', 'other']);
 });
 
-test('a retry leaves out a key whose label was taken meanwhile, until the other key is renamed', async () => {
+test('a resumed stage leaves out a key whose label was taken meanwhile, until the other key is renamed', async () => {
   const fixture = new MigrationFixture();
   await generate(fixture, 'source', 'master/01');
   fixture.describe('approval: { quorum: 2 }\ninputs: { wrapping_bits: 2048 }');
   await fixture.migrate(4);
-  const { run } = await fixture.json<{ run: string }>(0, 'status');
   await fixture.sign();
-  await relabel(fixture, 'source', 'master', 'away', { ID: Buffer.of(7) });
-  await fixture.json(1, 'resume', run);
-  await relabel(fixture, 'source', 'away', 'master', { ID: Buffer.of(1) });
   await generate(fixture, 'target', 'master/a7');
-  const retry = async () => {
-    const { code } = await fixture.keyferry('retry', run, '--yes');
-    if (code !== 4) return code;
-    await fixture.sign();
-    return (await fixture.keyferry('resume', run)).code;
-  };
-  expect([await retry(), await fixture.labels('target')]).toEqual([1, ['master']]);
+  expect(await fixture.json(1, 'resume')).toMatchObject({ complete: false, summary: { skipped: 1 } });
+  await fixture.migrate(3);
   await relabel(fixture, 'target', 'master', 'other');
-  expect([await retry(), await fixture.labels('target')]).toEqual([0, ['master', 'other']]);
+  await fixture.migrate(4);
+  await fixture.sign();
+  await fixture.migrate(0);
+  expect(await fixture.labels('target')).toEqual(['master', 'other']);
 });
 
 test.each(['rename', 'override'])('a rollback restores a label that a new key has only after a %s', async (way) => {

@@ -78,7 +78,7 @@ test('a successor under the old id stays the only one', async () => {
   expect(work(await fixture.migrate(0))).toEqual({});
   expect(await reasonOf(fixture, '--home', 'other')).toContain('the name of its successor is taken');
   const { code, stdout, stderr } = await fixture.keyferry('run', 'own-id.plan', '--yes', '--home', 'other');
-  expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining('which may be its successor')]);
+  expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining('a key that may be its successor')]);
   expect(await idsOn(fixture)).toEqual([OLD_ID]);
 });
 

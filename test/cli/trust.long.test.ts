@@ -191,7 +191,7 @@ describe('a signed destruction', () => {
   )('skips the key whose statement is %s, and the evidence has the other statement', async (_, more) => {
     const fixture = await signed();
     fixture.describe(`${INPUTS}\ntrust: [{ keys: [ksk], statement: "${SAID}" }${more}]`);
-    await fixture.json(0, 'resume');
+    await fixture.json(1, 'resume');
     expect(await fixture.labels('source')).toEqual(['wallet']);
     fixture.describe(INPUTS);
     await check(fixture, 5);

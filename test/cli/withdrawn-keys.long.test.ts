@@ -71,12 +71,6 @@ const CHANGES: readonly (readonly [name: string, reason: string, staying: readon
     [FIRST, SECOND],
     (fixture) => fixture.describe(`${LISTS}\ninputs: { elsewhere: "old tapes still need it, says Bert" }`),
   ],
-  [
-    'may be in a list under "leave" that cannot be read',
-    'the list under "leave" cannot be read',
-    [FIRST, SECOND],
-    (fixture) => fixture.write('leave.csv', `${FIRST}\n`),
-  ],
 ];
 
 describe.each([
@@ -87,7 +81,8 @@ describe.each([
     const fixture = await signed();
     const [{ run }] = (await fixture.json<{ runs: [{ run: string }] }>(0, 'runs')).runs;
     change(fixture);
-    const { stdout, stderr } = await fixture.keyferry(...command(run));
+    const { code, stdout, stderr } = await fixture.keyferry(...command(run));
+    expect(code).toBe(1);
     expect(stdout).toContain(`${2 - staying.length} destroyed, ${staying.length} skipped`);
     for (const label of staying) expect(stderr).toMatch(new RegExp(`${label} stays: .*${reason}`));
     expect(await fixture.labels('source')).toEqual(staying);
@@ -186,12 +181,18 @@ test('status calls a step approved only while the devices file has the keys of i
   expect((await fixture.keyferry('report', '--format', 'html')).stdout).not.toContain('nobody has signed');
 });
 
-test('a list of keys that is missing keeps every key of a signed run', async () => {
+test.each<[string, string, Change]>([
+  ['keys.csv', `label,wave\n${FIRST},1\n${SECOND},1\n`, (fixture) => rmSync(join(fixture.dir, 'keys.csv'))],
+  ['leave.csv', LEAVE, (fixture) => fixture.write('leave.csv', `${FIRST}\n`)],
+])('a signed run keeps its keys and its signatures while %s cannot be read', async (name, text, damage) => {
   const fixture = await signed();
-  rmSync(join(fixture.dir, 'keys.csv'));
+  damage(fixture);
   await fixture.retire(2, 3, '--skip-wait');
-  expect((await fixture.keyferry('resume')).stdout).toContain('2 skipped');
+  await fixture.json(2, 'resume');
   expect(await fixture.labels('source')).toEqual([FIRST, SECOND]);
+  fixture.write(name, text);
+  await fixture.json(0, 'resume');
+  expect(await fixture.labels('source')).toEqual([]);
 });
 
 test('a statement that is given with -i counts, although the file has lost its own', async () => {

@@ -93,11 +93,11 @@ export class RunPlanner implements Planner {
     return await blocksOfSteps({ head: this.#stage.plan }, await this.#surroundings(this.#bound.ledger));
   }
 
-  async plan(stored: readonly PlanItem[], { isBegun, knowsRun, onProgress }: PlanRequest): Promise<Objections> {
+  async plan(stored: readonly PlanItem[], { isBegun, readsLedger, onProgress }: PlanRequest): Promise<Objections> {
     const { migration } = await this.#read();
     if (isBegun && migration === undefined) return new Map();
     const { home, moved } = this.#options;
-    const ledger = knowsRun ? await ledgerIn(home, this.#options) : this.#bound.ledger;
+    const ledger = readsLedger ? await ledgerIn(home, this.#options) : this.#bound.ledger;
     ledger.files.adapter ??= this.#bound.ledger.files.adapter;
     const surroundings = { ...(await this.#surroundings(ledger)), onProgress };
     const items = stored.map((item): PlanItem => {

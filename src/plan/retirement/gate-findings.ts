@@ -181,6 +181,7 @@ export async function withNamesakeJudged(
     return [];
   }
   if (kind === 'adopted') {
+    draft.isAdopted = true;
     context.warnings?.add(ADOPTION_WARNING);
     const weakness = await weaknessOfAdopted(old, holder, key).catch(itemFailure);
     if (weakness !== null) draft.notes.push(weakness);

@@ -20,6 +20,8 @@ export interface ArrivedCopy {
   /** See `Finding`. It is set under any name. */
   readonly privateCopy?: KeyRef | undefined;
   /** See `Draft`. */
+  readonly isAdopted?: boolean | undefined;
+  /** See `Draft`. */
   readonly comparedBy?: FingerprintMethod;
 }
 
@@ -48,10 +50,10 @@ export async function copiesOnTarget(
 
 /** The action of the draft must be `duplicate`. */
 export function arrivedCopyIn(draft: Draft, { each }: Playbook): ArrivedCopy {
-  const [comparedBy, privateCopy] = [draft.comparedBy, privateCopyIn(draft)];
+  const facts = { comparedBy: draft.comparedBy, isAdopted: draft.isAdopted, privateCopy: privateCopyIn(draft) };
   for (const { id, spec } of each) {
     const key = (draft.scope.steps[id] as Outputs | undefined)?.[arrivalOf(spec)?.key ?? ''];
-    if (isKeyRef(key)) return { key, isReplaced: spec.role?.kind === 'replace', comparedBy, privateCopy };
+    if (isKeyRef(key)) return { key, isReplaced: spec.role?.kind === 'replace', ...facts };
   }
-  return { key: null, isReplaced: false, comparedBy, privateCopy };
+  return { key: null, isReplaced: false, ...facts };
 }

@@ -145,16 +145,25 @@ export async function objectionsTo(
     const now = second?.source.kind === 'key' ? second.source.record : byName.get(nameOf(item));
     const isReplaced = source.kind === 'key' && now !== undefined && isOtherKey(source.record, now);
     const copy = second === undefined || isReplaced ? undefined : copies.get(second.key);
-    objections.set(index, copy === undefined ? { reason: reason ?? whyMissing(item, now, playbook) } : { copy });
+    objections.set(
+      index,
+      copy === undefined ? { reason: reason ?? whyMissing(item, now, playbook) } : objectionFor(copy),
+    );
     const hasChanged = second === undefined || objectDifference(item, second, playbook.each) !== null;
     if (source.kind === 'key' && hasChanged && !isReplaced && copy === undefined && !item.isUnproven)
       changedKeys.push(item);
   }
   // A key may have changed after it has moved, for example because it was retired. Its copy is still good.
   for (const [index, copy] of await copiesOfChanged(first.head, changedKeys, surroundings))
-    objections.set(index, { copy });
+    objections.set(index, objectionFor(copy));
   return objections;
 }
+
+const UNKNOWN_SUCCESSOR =
+  'a key that may be its successor has appeared on the target, and only a new plan can adopt it';
+
+/** Nobody has seen an adoption in the stored plan. */
+const objectionFor = (copy: ArrivedCopy): Objection => (copy.isAdopted ? { reason: UNKNOWN_SUCCESSOR } : { copy });
 
 /** The previews of some steps fail for a key that is gone. Nothing shows a copy of that key then, so it is dropped. */
 async function copiesOfChanged(

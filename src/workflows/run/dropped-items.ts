@@ -1,11 +1,13 @@
 /** Records the items that do not run, because a second plan disagrees or has found their work done. */
 
 import type { Objection } from '../../plan/saved/plan-again.ts';
+import { isRetiring } from '../../playbook/stages.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Entry } from '../../records/journal/entry.ts';
 import type { Journal } from '../../records/journal/journal.ts';
 import { storedReason } from '../../records/plans/causes.ts';
-import type { PlanHead } from '../../records/plans/model.ts';
+import { itemName, type PlanHead, type PlanItem, stageOf } from '../../records/plans/model.ts';
+import type { RunObserver } from './run-interface.ts';
 
 const THERE = storedReason('already-there', 'the target has the planned key');
 
@@ -14,11 +16,12 @@ export function dropError(reason: string, { migration }: PlanHead): KeyferryErro
   return new KeyferryError('key-stale', reason, { hint });
 }
 
-/** A dropped item fails, so that a retry plans it again. A stage skips it, because its migration makes a new plan. */
+/** A dropped item fails, unless people have withdrawn it, or `migrate` makes a new plan for it by itself. */
 export function entryOf(item: number, objection: Objection, plan: PlanHead): Extract<Entry, { kind: 'item' }> {
   const entry = { kind: 'item', item, verification: null } as const;
   if ('reason' in objection) {
-    const state = plan.migration === undefined ? 'failed' : 'skipped';
+    const isOfMigrate = plan.migration !== undefined && !isRetiring(stageOf(plan));
+    const state = objection.isWithdrawn || isOfMigrate ? 'skipped' : 'failed';
     return {
       ...entry,
       state,
@@ -30,6 +33,10 @@ export function entryOf(item: number, objection: Objection, plan: PlanHead): Ext
   const { key, isReplaced } = objection.copy;
   const target = key && { device: key.device, locator: key.locator, kcv: null, ...(isReplaced && { isReplaced }) };
   return { ...entry, state: 'skipped', reason: THERE, target, error: null };
+}
+
+export function announce(observer: RunObserver, item: PlanItem | undefined, objection: Objection): void {
+  if (item !== undefined && 'reason' in objection) observer.notice(`${itemName(item)} stays: ${objection.reason}`);
 }
 
 /** Counts the items that a stage has dropped. They differ from other skipped items by their error. */

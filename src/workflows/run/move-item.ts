@@ -22,7 +22,7 @@ import { explainsMissingSource, omitPassedReadings } from '../step/passed-readin
 import type { SequenceOutcome } from '../step/sequence.machine.ts';
 import type { SequenceContext } from '../step/sequence-context.ts';
 import { leaveOutWork, Sequence } from '../step/step-runner.ts';
-import { dropError, entryOf } from './dropped-items.ts';
+import { announce, dropError, entryOf } from './dropped-items.ts';
 import type { RunContext } from './run-context.ts';
 
 const STATES: Readonly<Record<SequenceOutcome, ItemState>> = {
@@ -166,7 +166,7 @@ async function undoIfBegun(run: RunContext, item: PlanItem, prepared: Scope['ste
 async function recordStay(run: RunContext, item: PlanItem, objection: Objection, isSettled: boolean): Promise<ItemEnd> {
   const entry = entryOf(item.index, objection, run.plan);
   const state = isSettled ? entry.state : 'needs-attention';
-  if ('reason' in objection) run.observer.notice(`${itemName(item)} stays: ${objection.reason}`);
+  announce(run.observer, item, objection);
   await run.journal.append({ ...entry, state });
   return { state, error: null, isUntouched: true };
 }

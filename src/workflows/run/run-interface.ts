@@ -88,8 +88,8 @@ export interface Planner {
 export interface PlanRequest {
   /** True if the run has begun all of the items. Otherwise it has begun none. */
   readonly isBegun: boolean;
-  /** True if the planner must first read what the run has done so far. */
-  readonly knowsRun: boolean;
+  /** True if the planner must first read what all runs have done so far, including this one. */
+  readonly readsLedger: boolean;
   /** It throws to stop the planner. */
   onProgress(): void;
 }

@@ -107,11 +107,11 @@ export class SecondPlan {
     const items = batch.map(({ item }) => item);
     if (!isBegun) this.#batchSize = Math.min(this.#batchSize * GROWTH, MAX_BATCH);
     if (items.length > FIRST_BATCH) observer.notice(`planning the next ${keys(items.length, nounOf(plan))} again`);
-    const ask = (asked: readonly PlanItem[], knowsRun: boolean): Promise<Objections> =>
-      withRetry(clock, () => planner.plan(asked, { isBegun, knowsRun, onProgress: () => this.#requireRunning() }));
+    const ask = (asked: readonly PlanItem[], readsLedger: boolean): Promise<Objections> =>
+      withRetry(clock, () => planner.plan(asked, { isBegun, readsLedger, onProgress: () => this.#requireRunning() }));
     let objections = await ask(items, false);
-    // The planner may have taken a key that this run has created for a foreign one. The owner decides for a helper.
-    if (objections.size > 0 && !isBegun && !isHelper && this.#hasWorked()) {
+    // The ledger of a run may lack the runs that explain a key on the target, such as this run itself.
+    if (objections.size > 0 && !isBegun && !isHelper) {
       const doubtful = objections;
       objections = await ask(
         items.filter(({ index }) => doubtful.has(index)),
@@ -128,11 +128,6 @@ export class SecondPlan {
 
   #requireRunning(): void {
     if (this.#run.stop.isInterrupted) throw new Suspension('stopped', null);
-  }
-
-  #hasWorked(): boolean {
-    const { migrated, replaced = 0 } = this.#run.journal.counts();
-    return migrated + replaced > 0;
   }
 
   /** True if a lasting step may have worked for the item, in any generation, and has not been undone. */

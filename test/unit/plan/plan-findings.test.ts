@@ -141,6 +141,19 @@ describe('the plan as a whole', () => {
     expect(plan.head.blocks.join()).toContain('target cannot unwrap with aes-kw');
   });
 
+  test.each([
+    ['delete-key', []],
+    ['set-attribute', [expect.stringContaining('no rollback would run target.set-attribute')]],
+  ])('follows the field rollback only if a rollback would run %s', async (action, blocks) => {
+    const undo = [{ action: 'delete-key', argument: 'key', output: 'key' }];
+    const each = mainSteps().map((step) =>
+      step.id === 'arrived'
+        ? { ...step, spec: { ...step.spec, undo }, rollback: { target: 'target', action, spec: step.spec, with: {} } }
+        : step,
+    );
+    expect((await planned({ playbook: aPlaybook({ each }) })).plan.head.blocks).toEqual(blocks);
+  });
+
   test('is blocked if there are too few approvers with different keys', async () => {
     const each = mainSteps().map((step) => ({ ...step, approval: step.id === 'arrived' ? { quorum: 2 } : null }));
     const playbook = aPlaybook({ each });
