@@ -1,6 +1,6 @@
 /** Divides the soak tests into shards, each of which must take at most 40 minutes on two cores. */
 
-export interface Shard {
+export interface FileShard {
   readonly name: string;
   /** A file belongs to the first pattern that fits its path below `test/`. */
   readonly files: RegExp;
@@ -11,7 +11,7 @@ export interface Shard {
 const ROWS_OF_LAWS = /^sequences\/laws\/\w+-rows\.soak/;
 export const PARTS_OF_LAWS = 4;
 
-export const SHARDS: readonly Shard[] = [
+export const FILE_SHARDS: readonly FileShard[] = [
   ...Array.from({ length: PARTS_OF_LAWS }, (_, part) => ({ name: `laws-${part + 1}`, files: ROWS_OF_LAWS, part })),
   { name: 'names', files: /^sequences\/names\// },
   { name: 'sequences', files: /^sequences\// },
@@ -26,6 +26,14 @@ export const SHARDS: readonly Shard[] = [
   { name: 'others', files: /^/ },
 ];
 
-export function isInShard(path: string, shard: Shard): boolean {
-  return SHARDS.find(({ files }) => files.test(path))?.files === shard.files;
+/** These shards need another Node.js or other packages, so each has a script of its own. */
+export const SHARD_SCRIPTS: Readonly<Record<string, string>> = {
+  'current-node': '.ci/current-node.sh',
+  fleet: '.ci/fleet.sh',
+};
+
+export const SHARD_NAMES: readonly string[] = [...FILE_SHARDS.map(({ name }) => name), ...Object.keys(SHARD_SCRIPTS)];
+
+export function isInShard(path: string, shard: FileShard): boolean {
+  return FILE_SHARDS.find(({ files }) => files.test(path))?.files === shard.files;
 }

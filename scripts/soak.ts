@@ -5,9 +5,8 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { SHARDS } from './soak-shards.ts';
+import { SHARD_NAMES, SHARD_SCRIPTS } from './soak-shards.ts';
 
-const NAMES = SHARDS.map(({ name }) => name);
 const USAGE = 2;
 
 const git = (...args: readonly string[]): string => execFileSync('git', args, { encoding: 'utf8' }).trim();
@@ -19,6 +18,12 @@ const cleanCommit = (): string | null => (git('status', '--porcelain') === '' ? 
 function runVitest(args: readonly string[]): boolean {
   const command = ['run', '--config', 'test/config/soak.config.ts', ...args];
   return spawnSync('vitest', command, { stdio: 'inherit' }).status === 0;
+}
+
+function runShard(name: string): boolean {
+  const script = SHARD_SCRIPTS[name];
+  if (script === undefined) return runVitest(['--project', name]);
+  return spawnSync('bash', [script], { stdio: 'inherit' }).status === 0;
 }
 
 function refuse(message: string): number {
@@ -36,21 +41,21 @@ function runShards(only: string | undefined): number {
   const results = git('rev-parse', '--git-path', `soak/${commit}`);
   mkdirSync(results, { recursive: true });
   const isOpen = (name: string): boolean => !existsSync(join(results, name));
-  const chosen = only === undefined ? NAMES.filter(isOpen) : [only];
+  const chosen = only === undefined ? SHARD_NAMES.filter(isOpen) : [only];
   for (const name of chosen) {
     print(`==> Shard ${name}`);
     rmSync(join(results, name), { force: true });
     const start = performance.now();
-    const hasPassed = runVitest(['--project', name]);
+    const hasPassed = runShard(name);
     if (cleanCommit() !== commit) return refuse(`Files have changed during the shard ${name}, so it does not count.`);
     if (hasPassed) writeFileSync(join(results, name), ((performance.now() - start) / 60_000).toFixed(1));
   }
 
-  for (const name of NAMES) {
+  for (const name of SHARD_NAMES) {
     if (isOpen(name)) print(`${name}: ${chosen.includes(name) ? 'FAILED' : 'open'}`);
     else print(`${name}: passed in ${readFileSync(join(results, name), 'utf8')} minutes`);
   }
-  print(NAMES.some(isOpen) ? `Do not release ${commit} yet.` : `All shards have passed on ${commit}.`);
+  print(SHARD_NAMES.some(isOpen) ? `Do not release ${commit} yet.` : `All shards have passed on ${commit}.`);
   return chosen.some(isOpen) ? 1 : 0;
 }
 
@@ -58,7 +63,9 @@ function main(args: readonly string[]): number {
   const [option, name = ''] = args;
   if (option === undefined) return runShards(undefined);
   if (option !== '--shard') return runVitest(args) ? 0 : 1;
-  return args.length === 2 && NAMES.includes(name) ? runShards(name) : refuse(`Name one shard: ${NAMES.join(', ')}.`);
+  return args.length === 2 && SHARD_NAMES.includes(name)
+    ? runShards(name)
+    : refuse(`Name one shard: ${SHARD_NAMES.join(', ')}.`);
 }
 
 process.exitCode = main(process.argv.slice(2));

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
 import { createVitest } from 'vitest/node';
-import { SHARDS } from '../scripts/soak-shards.ts';
+import { SHARD_NAMES } from '../scripts/soak-shards.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const FILES = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' })
@@ -41,5 +41,5 @@ test('the workflow runs each shard of the soak tests', () => {
   const workflow = readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8');
   const inMatrix = /shard:\s+\[([^\]]*)\]/.exec(workflow)?.[1]?.match(/[\w-]+/g) ?? [];
   const asRoot = /--shard (\w+)/.exec(workflow)?.[1];
-  expect([...inMatrix, asRoot].sort()).toEqual(SHARDS.map(({ name }) => name).sort());
+  expect([...inMatrix, asRoot].sort()).toEqual(SHARD_NAMES.toSorted());
 });

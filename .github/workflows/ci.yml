@@ -21,15 +21,15 @@ jobs:
     name: Everything holds (${{ matrix.runner }})
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ${{ matrix.runner }}
-    # .ci/run takes up to 45 minutes on two cores. The rest is for the steps before it, and for a slow runner.
-    timeout-minutes: 75
+    # .ci/run takes up to 30 minutes on two cores. The rest is for the steps before it, and for a slow runner.
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     container:
       # scripts/test-programs.mjs names packages of Debian. Ubuntu 24.04 has the AWS command line and Chromium only as snaps.
-      # 20.19.0 is the oldest Node that keyferry supports. .ci/run fetches a current one from conda-forge.
+      # 20.19.0 is the oldest Node that keyferry supports. The shard current-node fetches a current one from conda-forge.
       image: node:20.19.0-bookworm
       # The tests keep their files in /dev/shm and load modules from there. Docker's own is too small and forbids that.
       # --init collects the children of killed processes.
@@ -68,6 +68,8 @@ jobs:
             release,
             cli,
             others,
+            current-node,
+            fleet,
           ]
     container:
       image: node:20.19.0-bookworm
@@ -88,10 +90,10 @@ jobs:
           '
 
   night:
-    name: A new search finds nothing, and the current Node and the fleet pass
+    name: A new search finds nothing
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 180
     container:
       image: node:20.19.0-bookworm
       options: --init --tmpfs /dev/shm:rw,exec,size=8g
@@ -108,29 +110,6 @@ jobs:
             source .ci/require-program.sh
             require_program vault vault
             npm run test:night
-          '
-      # .ci/run gives the current Node only the tests that depend on the version.
-      - name: Run npm test, test:programs and three more long suites on the current Node without root
-        run: |
-          runuser -u node -- bash -euo pipefail -c '
-            work=$(mktemp -d)
-            source .ci/require-program.sh
-            require_program vault vault
-            require_current_node
-            on_current_node npm test
-            on_current_node npm run test:programs
-            on_current_node npm run test:long -- \
-              test/{integration/device-hosts/remote-devices,integration/several-computers/second-computer,cli/overlapping-runs}.long.test.ts
-          '
-      - name: Run the fleet on Temporal at full size without root
-        run: |
-          runuser -u node -- bash -euo pipefail -c '
-            work=$(mktemp -d)
-            source .ci/require-program.sh
-            require_program temporal temporalio-cli
-            cd integrations/temporal
-            npm ci
-            KEYFERRY_TEST_SIZE=full npm test
           '
 
   modules:

@@ -37,7 +37,7 @@ test.each(Object.entries(FIXTURES))('%s', async (page, fixture) => {
       continue;
     }
     const { command, output, line } = step;
-    // .ci/run runs the README's commands of npm in a fresh clone.
+    // .ci/run runs the README's commands of npm itself.
     if (command.startsWith('npm ')) continue;
     for (const [text, work] of Object.entries(fixture.before ?? {}))
       if (command.includes(text)) await work(reader, page);
