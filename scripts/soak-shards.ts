@@ -19,10 +19,13 @@ export const FILE_SHARDS: readonly FileShard[] = [
   { name: 'recovery', files: /^recovery\// },
   { name: 'computers', files: /^integration\/(several-computers|device-hosts)\// },
   { name: 'services', files: /^integration\/(kms|vault|yubihsm)\// },
+  { name: 'files', files: /^integration\/(reencryption|handover|key-files)\// },
   { name: 'integration', files: /^integration\// },
   { name: 'modules', files: /^(modules|applications)\// },
   { name: 'release', files: /^(release|manual)\/|^cli\/package/ },
-  { name: 'cli', files: /^cli\// },
+  { name: 'cli-1', files: /^cli\/[a-o]/ },
+  { name: 'cli-2', files: /^cli\// },
+  { name: 'gate', files: /^(gate|playbooks)\// },
   { name: 'others', files: /^/ },
 ];
 

@@ -1,5 +1,6 @@
 /** `openssl ca` issues certificates and CRLs with a key on a token, and `openssl verify` judges them. */
 import { expect, test } from 'vitest';
+import { soakTest } from '../support/runner/sizes.ts';
 import { ApplicationFixture, keyUri, type Token, WAITING } from './fixture.ts';
 import { Recipe } from './recipe.ts';
 
@@ -96,7 +97,8 @@ test('the old key of a root CA stays until the verifiers have the self-signed ce
   await expectVerdicts(fixture, options);
 });
 
-test('a replaced issuing CA keeps its name constraints, and its earlier certificates keep a CRL', async () => {
+// CI has this protection in cli/judged-certificates.long.test.ts.
+soakTest('a replaced issuing CA keeps its name constraints, and its earlier certificates keep a CRL', async () => {
   const fixture = new ApplicationFixture('openssl', 'libengine-pkcs11-openssl', 'opensc');
   fixture.configureEngine();
   fixture.createAuthority();

@@ -10,6 +10,7 @@ import { commandsIn } from '../support/cli/folder-commands.ts';
 import { approvalsAdded } from '../support/engine/approval-runs.ts';
 import { people } from '../support/migration/approval-people.ts';
 import { keyName, type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 // A command takes a second where two cores are shared with other tests.
 const { person, remove } = people();
@@ -202,7 +203,8 @@ describe('a migration that needs approvals from two of three people', () => {
     await expectMoved(fixture);
   });
 
-  test('remembers who has signed when it is killed while it waits', async () => {
+  // CI has this protection in workflows/approval-runs.long.test.ts.
+  soakTest('remembers who has signed when it is killed while it waits', async () => {
     const fixture = await aFixture();
     const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
     await untilWaiting(fixture);
@@ -219,7 +221,8 @@ describe('a migration that needs approvals from two of three people', () => {
     expect(errorOf(resumed).message).toContain('step arrived waits');
   });
 
-  test('takes each of its rounds from a folder of its own, also after a kill', async () => {
+  // CI has this protection in "exits with 4 while approvals are missing, and continues on resume".
+  soakTest('takes each of its rounds from a folder of its own, also after a kill', async () => {
     const fixture = await aFixture();
     const signRound = async (...names: readonly string[]): Promise<string> => {
       type Round = { folder: string; requests: Record<'approver' | 'file' | 'signature', string>[] };
@@ -249,7 +252,7 @@ describe('a migration that needs approvals from two of three people', () => {
     expect((await fixture.keyferry('resume')).code).toBe(0);
   });
 
-  test('takes the signatures for two steps that wait together', async () => {
+  soakTest('takes the signatures for two steps that wait together', async () => {
     const fixture = await aFixture((playbook) =>
       playbook.replace(/^each:[\s\S]*/m, (each) => {
         let count = 0;
@@ -267,7 +270,7 @@ describe('a migration that needs approvals from two of three people', () => {
     expect((await fixture.keyferry('resume')).code).toBe(0);
   });
 
-  test('ends at once with 130 when it is interrupted while it waits', async () => {
+  soakTest('ends at once with 130 when it is interrupted while it waits', async () => {
     const fixture = await aFixture();
     const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
     await untilWaiting(fixture);
@@ -279,7 +282,8 @@ describe('a migration that needs approvals from two of three people', () => {
     expect(lastJson(cancelled)).toMatchObject({ state: 'cancelled', leftovers: [] });
   });
 
-  test('cleans up when another process cancels it while it waits', async () => {
+  // CI has this protection in workflows/approval-runs.long.test.ts.
+  soakTest('cleans up when another process cancels it while it waits', async () => {
     const fixture = await aFixture();
     const { result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
     await untilWaiting(fixture);

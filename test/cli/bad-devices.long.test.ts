@@ -11,7 +11,7 @@ import { type SimulatedMigration, simulatedMigration } from '../support/migratio
 import { badModule } from '../support/modules/bad-modules/compile.ts';
 import { makeSoftHsmToken } from '../support/modules/softhsm.ts';
 import { type SoftHsmMigration, softHsmMigration } from '../support/modules/softhsm-migration.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { everyNth, sized, soakTest } from '../support/runner/sizes.ts';
 import { errorOf, expectRefused } from '../support/secrets/canary-refusals.ts';
 
 describe('keyferry reports a module', () => {
@@ -55,7 +55,7 @@ describe('keyferry reports a module', () => {
     });
   });
 
-  test.each(['C_Initialize', 'C_GetSlotList', 'C_Login'])('that crashes in %s', async (call) => {
+  test.each(everyNth(3, ['C_Initialize', 'C_GetSlotList', 'C_Login']))('that crashes in %s', async (call) => {
     target(badModule('bad-module'), `crash:${call}`);
     const says = /Device cluster: the process of module \S*bad-module\.so crashed \(SIGSEGV\).*crashing in/;
     await expectRefused(bench, RUN, { exit: 7, code: 'device-lost', says, device: 'cluster' });
@@ -87,7 +87,7 @@ describe('keyferry reports a module', () => {
     ]);
   });
 
-  test('that fails, and "devices" still shows the devices that work', async () => {
+  soakTest('that fails, and "devices" still shows the devices that work', async () => {
     target('/nowhere/libpkcs11.so');
     const human = await runCli(['devices'], { cwd: bench.dir });
     expect(human.code).toBe(7);

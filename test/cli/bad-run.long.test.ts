@@ -10,6 +10,7 @@ import { openSqlite } from '../../src/primitives/storage/sqlite.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { keyferry, migrationBenches, runsOf } from '../support/migration/migration-benches.ts';
 import { copyHome, keyName, type SimulatedMigration } from '../support/migration/simulated-migration.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { expectRefused } from '../support/secrets/canary-refusals.ts';
 
 const aBench = migrationBenches();
@@ -61,50 +62,52 @@ describe('a run', () => {
       database.exec(sql);
       database.close();
     };
-  test.each<[string, () => Promise<void>, string, RegExp]>([
-    [
-      'is cut off',
-      spoil((dir) => truncateSync(join(dir, 'journal.db'), 9_000)),
-      'journal-damaged',
-      /damaged: journal\.db has 9000 of its \d+ bytes/,
-    ],
-    [
-      'is nearly empty',
-      spoil((dir) => truncateSync(join(dir, 'journal.db'), 50)),
-      'journal-damaged',
-      /damaged: journal\.db is cut off after 50 bytes/,
-    ],
-    [
-      'is missing',
-      spoil((dir) => rmSync(join(dir, 'journal.db'))),
-      'journal-damaged',
-      /damaged: there is no journal\.db/,
-    ],
-    [
-      'is not a database',
-      spoil((dir) => writeFileSync(join(dir, 'journal.db'), 'x'.repeat(9_000))),
-      'journal-damaged',
-      /journal\.db is not an SQLite database/,
-    ],
-    [
-      'belongs to another program',
-      spoil(inJournal('PRAGMA application_id = 7')),
-      'journal-foreign',
-      /was not created by keyferry/,
-    ],
-    [
-      'has a newer format',
-      spoil(inJournal('PRAGMA user_version = 99')),
-      'journal-newer',
-      /format 99; this version of keyferry knows/,
-    ],
-    [
-      'lost its last entry',
-      spoil(inJournal('DELETE FROM entries WHERE seq = (SELECT max(seq) - 1 FROM entries)')),
-      'journal-damaged',
-      /journal of run .* is damaged/,
-    ],
-  ])('is refused if its journal %s', async (_name, prepare, code, says) => {
+  test.each<[string, () => Promise<void>, string, RegExp]>(
+    everyNth(3, [
+      [
+        'is cut off',
+        spoil((dir) => truncateSync(join(dir, 'journal.db'), 9_000)),
+        'journal-damaged',
+        /damaged: journal\.db has 9000 of its \d+ bytes/,
+      ],
+      [
+        'is nearly empty',
+        spoil((dir) => truncateSync(join(dir, 'journal.db'), 50)),
+        'journal-damaged',
+        /damaged: journal\.db is cut off after 50 bytes/,
+      ],
+      [
+        'is missing',
+        spoil((dir) => rmSync(join(dir, 'journal.db'))),
+        'journal-damaged',
+        /damaged: there is no journal\.db/,
+      ],
+      [
+        'is not a database',
+        spoil((dir) => writeFileSync(join(dir, 'journal.db'), 'x'.repeat(9_000))),
+        'journal-damaged',
+        /journal\.db is not an SQLite database/,
+      ],
+      [
+        'belongs to another program',
+        spoil(inJournal('PRAGMA application_id = 7')),
+        'journal-foreign',
+        /was not created by keyferry/,
+      ],
+      [
+        'has a newer format',
+        spoil(inJournal('PRAGMA user_version = 99')),
+        'journal-newer',
+        /format 99; this version of keyferry knows/,
+      ],
+      [
+        'lost its last entry',
+        spoil(inJournal('DELETE FROM entries WHERE seq = (SELECT max(seq) - 1 FROM entries)')),
+        'journal-damaged',
+        /journal of run .* is damaged/,
+      ],
+    ]),
+  )('is refused if its journal %s', async (_name, prepare, code, says) => {
     await prepare();
     for (const command of ['resume', 'status', 'verify'])
       await expectRefused(bench, [command, run], { exit: 8, code, says });

@@ -7,7 +7,7 @@ import { openSimulatedYubiHsm } from '../../src/simulators/yubihsm/simulated-yub
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { Authority, newPair, putCertificate, putPair, successorOf } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
-import { soakTest } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { aSigner, asAdministrator, prepareYubiHsm, WITHOUT_SWITCH_OFF } from '../support/yubihsm/working-keys.ts';
 import { DeviceClient, withId } from '../support/yubihsm/yubihsm-device-client.ts';
 
@@ -66,11 +66,13 @@ describe('on a PKCS#11 token', () => {
     expect(await fixture.labels('source')).toEqual([]);
   });
 
-  test.each([
-    ['another successor', 'pkcs11', false],
-    ['another successor', 'yubihsm', false],
-    ['a copy', 'pkcs11', true],
-  ])('the plan blocks a successor whose id %s takes on %s', async (_, adapter, mail) => {
+  test.each(
+    everyNth(2, [
+      ['another successor', 'pkcs11', false],
+      ['another successor', 'yubihsm', false],
+      ['a copy', 'pkcs11', true],
+    ]),
+  )('the plan blocks a successor whose id %s takes on %s', async (_, adapter, mail) => {
     const fixture = await withOneId({ mail, web: false }, simulated('target', adapter));
     expect(await screenOf(fixture, 'migrate', '--dry-run')).toMatch(
       /would get the id 6964 on target like "mail".*new-id/,
@@ -92,7 +94,7 @@ describe('on a PKCS#11 token', () => {
     expect(existsSync(join(fixture.dir, 'requests/web.csr'))).toBe(false);
   });
 
-  test('it still moves with a copy, and a cluster takes both certificates under one id', async () => {
+  soakTest('it still moves with a copy, and a cluster takes both certificates under one id', async () => {
     const storage = ', certificate-storage: true, capabilities: { certificates: true }';
     const fixture = await withOneId({ web: true }, simulated('target', 'cloudhsm', storage));
     await putCertificate(fixture, 'source', 'former', CA.issue('former.example', newPair().publicKey), 'id');
@@ -145,7 +147,8 @@ describe('on a YubiHSM', () => {
     expect(await fixture.labels('source', 'key.class == "private"')).toEqual([]);
   });
 
-  test('the chain goes into the folder if the escrow device does not get it', async () => {
+  // CI has this protection in "an exportable key goes to KMS, and its chain to the escrow device".
+  soakTest('the chain goes into the folder if the escrow device does not get it', async () => {
     const { fixture, certificate } = await withSigner(KMS, true, OTHER_ID);
     fixture.describe(`escrow: spare\n${WITHOUT_SWITCH_OFF}\n  without_certificates: true`);
     await fixture.migrate(0, '--cut-over');
@@ -154,7 +157,7 @@ describe('on a YubiHSM', () => {
     await destroy(fixture, [2]);
   });
 
-  test('the CSR of a non-exportable key follows a certificate with another id', async () => {
+  soakTest('the CSR of a non-exportable key follows a certificate with another id', async () => {
     const { fixture } = await withSigner(KMS, false, OTHER_ID);
     fixture.describe(WITHOUT_SWITCH_OFF);
     await fixture.migrate(4);
@@ -165,7 +168,7 @@ describe('on a YubiHSM', () => {
     expect(await fixture.labels('source', 'key.class == "private"')).toEqual([]);
   });
 
-  test('a single playbook takes the certificate along, also after a rollback', async () => {
+  soakTest('a single playbook takes the certificate along, also after a rollback', async () => {
     const { fixture, certificate } = await withSigner(simulated('target', 'yubihsm'), true, OTHER_ID);
     const { run } = await fixture.json<{ run: string }>(0, 'run', 'to-hsm', '--yes');
     await fixture.json(0, 'rollback', run, '--yes');

@@ -16,6 +16,7 @@ import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { openSimulatedYubiHsm, SimulatedConnector } from '../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { imitateFipsMode } from '../support/runner/fips-mode.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { putAuthenticationKey } from '../support/yubihsm/yubihsm-commands.ts';
 
 const TARGET = simulated('target', 'pkcs11', ', accepts-real-keys: true');
@@ -46,10 +47,12 @@ const remove = (fixture: MigrationFixture): Promise<void> =>
     'do: source.delete-key, with: { key: "${{ steps.found.key }}" }',
   );
 
-test.each([
-  ['the same id', '01'],
-  ['another id', '02'],
-])('a key that was deleted and created again with %s is open until its row changes', async (_what, id) => {
+test.each(
+  everyNth(2, [
+    ['the same id', '01'],
+    ['another id', '02'],
+  ]),
+)('a key that was deleted and created again with %s is open until its row changes', async (_what, id) => {
   const fixture = new MigrationFixture();
   await generate(fixture, '01');
   leave(fixture, 'old');
@@ -256,7 +259,7 @@ test('a YubiHSM is not cleared for a login that lacks domains, until a decision 
   expect(await findings(fixture, 5, ...LEAVING)).toMatchObject({ hidden: 1 });
 });
 
-test('an entry about hidden domains is no mistake when a login with all domains takes over', async () => {
+soakTest('an entry about hidden domains is no mistake when a login with all domains takes over', async () => {
   const { fixture, logIn } = await aYubiHsm(0xfff9);
   const entry = 'keys: [hidden domains], disposition: leave, decided-by: Anna Berg, decision-reason: other teams';
   fixture.describe(`decisions: [{ ${entry} }]`);

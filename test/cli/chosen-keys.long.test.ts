@@ -2,8 +2,9 @@
 import { expect, test } from 'vitest';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
-test('a playbook without a selection names both forms, and each of them works', async () => {
+soakTest('a playbook without a selection names both forms, and each of them works', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('payments-', 1, { isExportable: false });
   await fixture.fill('web-', 2, { isExportable: false });

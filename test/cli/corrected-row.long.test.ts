@@ -18,7 +18,7 @@ import {
 } from '../support/files/listed-data.ts';
 import { MigrationFixture, work } from '../support/migration/migration-fixture.ts';
 import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const WRONG_IV = `0x${'ab'.repeat(16)}`;
@@ -76,7 +76,7 @@ test('an added digest refutes a damaged result, which stays until a conversion h
   expect(rightFiles(fixture)).toEqual(['a.bin']);
 });
 
-test('a right result stays valid with an added digest, and with the new manifest', async () => {
+soakTest('a right result stays valid with an added digest, and with the new manifest', async () => {
   const { fixture, rightIv, list } = await withOneFile();
   list(rightIv);
   await fixture.migrate(0, ...ALL);

@@ -14,6 +14,7 @@ import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, preparedOnce, simulated, waits, work } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const SAID = 'nothing else, says Anna';
 const JUNK = 'decided-by: Security office, decision-reason: test keys from 2019';
@@ -62,7 +63,7 @@ describe('a statement', () => {
     expect(all.flatMap(([label, finding]) => (finding === 'replaced' ? label : []))).toEqual(released);
   });
 
-  test('is offered to each owner, and a placeholder of one team does not hold up another', async () => {
+  soakTest('is offered to each owner, and a placeholder of one team does not hold up another', async () => {
     const fixture = await replaced();
     const asked = await fixture.migrate(4);
     expect(asked.edit?.lines.filter((line) => line.includes('keys:'))).toEqual([
@@ -115,12 +116,18 @@ describe('an entry whose wave or owner gets another name', () => {
   const rows = (name: string) => `label,wave,owner\nweb-0001,${name},${name}\npay-0001,9,Payments\n`;
   const withLateKey = (name: string) => `${rows(name)}web-0002,${name},${name}\n`;
 
-  test.each([
-    ['owner: Web', 'owner: Shop', `elsewhere: "${SAID}"`, 'replaced'],
-    ['wave: Web', 'wave: Shop, owner: Shop', `elsewhere: "${SAID}"`, 'replaced'],
-    ['owner: Web', 'owner: Shop', `disposition: leave, ${JUNK}`, 'left'],
-    ['wave: Web', 'wave: Shop', `disposition: destroy, ${JUNK}, elsewhere: "${SAID}"`, 'replaced'],
-  ])('from %s to %s with %s covers no later key', async (before, after, decision, covered) => {
+  test.each(
+    everyNth(
+      2,
+      [
+        ['owner: Web', 'owner: Shop', `elsewhere: "${SAID}"`, 'replaced'],
+        ['wave: Web', 'wave: Shop, owner: Shop', `elsewhere: "${SAID}"`, 'replaced'],
+        ['owner: Web', 'owner: Shop', `disposition: leave, ${JUNK}`, 'left'],
+        ['wave: Web', 'wave: Shop', `disposition: destroy, ${JUNK}, elsewhere: "${SAID}"`, 'replaced'],
+      ],
+      1,
+    ),
+  )('from %s to %s with %s covers no later key', async (before, after, decision, covered) => {
     const fixture = await replaced();
     fixture.write('keys.csv', rows('Web'));
     fixture.describe(`keys: keys.csv\n${entries(`${before}, ${decision}`)}`);
@@ -230,7 +237,7 @@ describe('a disposition', () => {
     expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
   });
 
-  test('is announced only for the keys that it covers, and move promises no successor', async () => {
+  soakTest('is announced only for the keys that it covers, and move promises no successor', async () => {
     const fixture = await mixed();
     const lines = entries(`wave: 1, disposition: destroy, ${JUNK}`, 'wave: 2, disposition: move');
     fixture.describe(`keys: keys.csv\n${lines}`);
@@ -412,7 +419,7 @@ describe('the disposition destroy', () => {
   });
 });
 
-test('each key pair gets its own subject, and a corrected one gets a new CSR', async () => {
+soakTest('each key pair gets its own subject, and a corrected one gets a new CSR', async () => {
   const fixture = new MigrationFixture();
   await fixture.labels('source');
   for (const label of ['web-0001', 'web-0002']) await putPair(fixture, label, newPair());
@@ -432,7 +439,7 @@ test('each key pair gets its own subject, and a corrected one gets a new CSR', a
   expect(der('web-0001')).toContain('store');
 });
 
-test('the words of allow-lost add up for each key', async () => {
+soakTest('the words of allow-lost add up for each key', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'vault'));
   await fixture.fill('pay-', 2);
   const head = `inputs: { elsewhere: "${SAID}" }\n`;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { STATED, screenOf } from '../support/files/listed-data.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
 async function folderOf(name: string, lines: string): Promise<MigrationFixture> {
@@ -23,7 +24,7 @@ test('a statement about one device does not clear the other one', async () => {
   expect(await screenOf(cards, 'check', ...home)).toContain('source cannot go yet');
 });
 
-test('a plan shows no task of the other device', async () => {
+soakTest('a plan shows no task of the other device', async () => {
   const home = ['--home', folderOfTest()];
   const [pay, cards] = [await folderOf('pay', 'keys: keys.csv'), await folderOf('cards', '')];
   pay.write('keys.csv', 'label\npay-0001\n');
@@ -34,7 +35,7 @@ test('a plan shows no task of the other device', async () => {
   expect(screen).not.toContain('cards-0001');
 });
 
-test('verify --without takes the name of a device that is not called like its role', async () => {
+soakTest('verify --without takes the name of a device that is not called like its role', async () => {
   const fixture = new MigrationFixture(simulated('old', 'pkcs11') + simulated('target', 'pkcs11'));
   fixture.write('migration.yaml', 'keyferry: 1\nmigration: leave\nfrom: old\nto: target\n');
   await fixture.json(0, 'simulator', 'fill', 'old', '--count', '1', '--nonextractable-share', '0');

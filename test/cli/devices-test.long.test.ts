@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CliResult, lastJson, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const cwd = temporaryFolder();
@@ -42,7 +43,8 @@ describe('devices --test', () => {
     expect((await runCli([...TEST, 'other', 'third'], { cwd })).stderr).toContain('takes one device');
   });
 
-  it('deletes its keys after Ctrl-C', async () => {
+  // CI has this protection in "deletes the keys of a killed test, passes, and writes a page without labels".
+  soakTest('deletes its keys after Ctrl-C', async () => {
     const { code, stdout } = await signalled('SIGINT');
     expect([code, stdout]).toEqual([130, expect.stringMatching(/not run\.\nAll keys of this test are deleted/)]);
     expect(await listing()).toBe(before);

@@ -6,6 +6,7 @@ import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { STORES } from '../sequences/stores.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const KMS = `, ${JSON.stringify({ 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }).slice(1, -1)}`;
 const ESCROW = 'escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: nothing }';
@@ -94,7 +95,9 @@ test.each([
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
 });
 
-test('a YubiHSM goes to KMS with an escrow and a plan that two people have signed', async () => {
+// CI has this protection in "a YubiHSM can go to KMS once a spare YubiHSM has the keys, which gives lost material
+// back".
+soakTest('a YubiHSM goes to KMS with an escrow and a plan that two people have signed', async () => {
   const fixture = await oneKey('yubihsm', 'kms', 'yubihsm');
   await fixture.fill('data-', 1, { isExportable: false });
   fixture.describe(`${ESCROW}\napproval: { quorum: 2 }`);

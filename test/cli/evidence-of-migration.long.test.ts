@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { aFixtureWithKeys, changeKey } from '../support/engine/fixture-changes.ts';
 import { PlaybookFixture, prepareRetirement } from '../support/playbooks/playbook-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const openssl = ({ dir }: PlaybookFixture, args: string): string =>
   execFileSync('openssl', args.split(' '), { cwd: dir, encoding: 'utf8', stdio: 'pipe' });
@@ -136,7 +137,7 @@ test('is refused while a run cannot be read, and together with the name of a run
   expect(existsSync(join(fixture.dir, 'proof'))).toBe(false);
 });
 
-test('covers a migration that has only a check, and takes a signature from another program', async () => {
+soakTest('covers a migration that has only a check, and takes a signature from another program', async () => {
   const fixture = withOperator(await aFixtureWithKeys(['a']));
   expect((await fixture.keyferry(...writing('proof'))).stderr).toContain('run-unknown');
   expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(5);

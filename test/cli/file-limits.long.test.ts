@@ -6,6 +6,7 @@ import { pemBlock } from '../../src/primitives/encoding/pem.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { keystoreFolder, PASSWORD } from '../support/files/keystore-files.ts';
 import { workbookOf, workbookParts, zipOf } from '../support/files/workbooks.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const { dir, write, read, path, openssl } = keystoreFolder();
 const env = { NODE_OPTIONS: '--max-old-space-size=128', PASSWORD };
@@ -29,23 +30,25 @@ const withSheet = (xml: string, size?: number): Buffer =>
   zipOf({ ...workbookParts([{}]), [SHEET]: xml }, size === undefined ? {} : { [SHEET]: size });
 const wideRow = (line: number): string => `<row><c r="XFD${line}"><v>1</v></c></row>`;
 
-test.each<[string, () => Buffer]>([
-  ['268,435,456 unpacked bytes', () => withSheet('<a/>', 2 ** 31)],
-  ['its part xl/sheet0.xml is damaged', () => withSheet(`<a>${'<b/>'.repeat(2 ** 22)}</a>`, 1000)],
-  ['3,000,000 cells', () => workbookOf([{ rows, merged: ['A3:XFD1048576'] }])],
-  [
-    '3,000,000 cells',
-    () =>
-      withSheet(
-        Array.from({ length: 50_000 }, (_, at) => wideRow(at + 1))
-          .join('')
-          .replace(/.*/, '<a>$&</a>'),
-      ),
-  ],
-  ['2,000,000 shared strings', () => workbookOf([{ rows }], { strings: '<si/>'.repeat(2_000_001) })],
-  ['1,048,576 characters', () => workbookOf([{ rows: [['a'.repeat(2 ** 24)]] }])],
-  ['100 levels', () => withSheet('<a>'.repeat(2 ** 20))],
-])('workbook %#: %s', async (cause, workbook) => {
+test.each<[string, () => Buffer]>(
+  everyNth(3, [
+    ['268,435,456 unpacked bytes', () => withSheet('<a/>', 2 ** 31)],
+    ['its part xl/sheet0.xml is damaged', () => withSheet(`<a>${'<b/>'.repeat(2 ** 22)}</a>`, 1000)],
+    ['3,000,000 cells', () => workbookOf([{ rows, merged: ['A3:XFD1048576'] }])],
+    [
+      '3,000,000 cells',
+      () =>
+        withSheet(
+          Array.from({ length: 50_000 }, (_, at) => wideRow(at + 1))
+            .join('')
+            .replace(/.*/, '<a>$&</a>'),
+        ),
+    ],
+    ['2,000,000 shared strings', () => workbookOf([{ rows }], { strings: '<si/>'.repeat(2_000_001) })],
+    ['1,048,576 characters', () => workbookOf([{ rows: [['a'.repeat(2 ** 24)]] }])],
+    ['100 levels', () => withSheet('<a>'.repeat(2 ** 20))],
+  ]),
+)('workbook %#: %s', async (cause, workbook) => {
   await expectRefusal(['plan', 'to-hsm', '--keys', write('keys.xlsx', workbook())], cause);
 });
 

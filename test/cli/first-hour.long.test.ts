@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { commandName } from '../../src/cli/terminal/printed-commands.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
+import { everyNth, soakGroup, soakTest } from '../support/runner/sizes.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
 type Trial = ((line: string, code?: number) => Promise<string>) & { readonly cwd: string };
@@ -28,7 +29,7 @@ async function aTrial(from: string, to: string): Promise<Trial> {
 }
 
 describe('a playbook that selects no key', () => {
-  test('names the input that selects the keys, and the input works as printed', async () => {
+  soakTest('names the input that selects the keys, and the input works as printed', async () => {
     const run = await aTrial('luna-classic', 'cloudhsm');
     await run("simulator fill classic --count 3 --prefix 'Zahlung Köln '");
     const plan = await run('plan classic-to-cloudhsm');
@@ -54,7 +55,7 @@ describe('a playbook that selects no key', () => {
   });
 });
 
-test('a plan names the survey if the tools of the vendor may copy non-exportable keys', async () => {
+soakTest('a plan names the survey if the tools of the vendor may copy non-exportable keys', async () => {
   const run = await aTrial('cloudhsm', 'kms');
   const cluster = (name: string) => `  ${name}: { adapter: cloudhsm, driver: simulated, state: simulated/${name} }\n`;
   writeFileSync(join(run.cwd, 'devices.yaml'), `devices:\n${cluster('old')}${cluster('new')}`);
@@ -69,12 +70,14 @@ test('a plan names the survey if the tools of the vendor may copy non-exportable
 });
 
 describe('sample keys on simulated devices', () => {
-  test.each([
-    ['pkcs11', 'pkcs11', 'source', 'hsm-to-hsm', 'rsa-2048'],
-    ['pkcs11', 'pkcs11', 'source', 'hsm-to-hsm', 'ec-p256'],
-    ['yubihsm', 'kms', 'token', 'yubihsm-to-kms', 'ec-p256'],
-    ['cloudhsm', 'kms', 'cluster', 'cloudhsm-to-kms', 'ec-p384'],
-  ])('from %s to %s: pairs on %s move with %s (%s)', async (from, to, device, playbook, type) => {
+  test.each(
+    everyNth(4, [
+      ['pkcs11', 'pkcs11', 'source', 'hsm-to-hsm', 'rsa-2048'],
+      ['pkcs11', 'pkcs11', 'source', 'hsm-to-hsm', 'ec-p256'],
+      ['yubihsm', 'kms', 'token', 'yubihsm-to-kms', 'ec-p256'],
+      ['cloudhsm', 'kms', 'cluster', 'cloudhsm-to-kms', 'ec-p384'],
+    ]),
+  )('from %s to %s: pairs on %s move with %s (%s)', async (from, to, device, playbook, type) => {
     const run = await aTrial(from, to);
     await run(`simulator fill ${device} --count 2 --type ${type} --prefix payments- --nonextractable-share 0.5`);
     const result = await run(`run ${playbook} --yes`);
@@ -82,7 +85,7 @@ describe('sample keys on simulated devices', () => {
     if (to === 'pkcs11') expect(await run('plan hsm-to-hsm --items')).toContain('has 1 certificate');
   });
 
-  test('are possible on a device that stores no certificates', async () => {
+  soakTest('are possible on a device that stores no certificates', async () => {
     const run = await aTrial('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 2 --type ec-p256');
     await run('simulator fill cluster --count 2 --type rsa-2048');
@@ -91,7 +94,7 @@ describe('sample keys on simulated devices', () => {
   });
 });
 
-describe('a survey', () => {
+soakGroup('a survey', () => {
   /** In the folder of a migration, the survey suggests `migrate`. */
   async function withoutMigration(from: string, to: string): Promise<Trial> {
     const run = await aTrial(from, to);
@@ -147,7 +150,7 @@ describe('a survey', () => {
 });
 
 describe('playbooks with the roles source and target', () => {
-  test('use the devices of earlier runs, and say so', async () => {
+  soakTest('use the devices of earlier runs, and say so', async () => {
     const run = await aTrial('luna-classic', 'cloudhsm');
     await run('simulator fill classic --count 4 --prefix payments- --nonextractable-share 0.5');
     expect(await run('plan replace-keys', 2)).toContain('no device source');
@@ -178,7 +181,7 @@ describe('small obstacles', () => {
     expect(commandName({ env: {} })).toBe('keyferry');
   });
 
-  test('the error for a run without a journal says that the run may never have begun', async () => {
+  soakTest('the error for a run without a journal says that the run may never have begun', async () => {
     const run = await aTrial('pkcs11', 'pkcs11');
     await run('devices');
     const id = '20261221-234020-186ba6';
@@ -193,7 +196,8 @@ describe('small obstacles', () => {
     expect(await run('help pln', 2)).toContain('Did you mean plan?');
   });
 
-  test('plan, survey, report and graph write pages in the same way, and replace no other file', async () => {
+  // CI has this protection in cli/output-files.long.test.ts.
+  soakTest('plan, survey, report and graph write pages in the same way, and replace no other file', async () => {
     const run = await aTrial('pkcs11', 'pkcs11');
     await run('simulator fill source --count 1');
     await run('run hsm-to-hsm --yes');

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 type Tasks = NonNullable<MigrationDocument['openWork']>;
 
@@ -79,14 +80,16 @@ const QUICK_KMS = Object.entries({ quotas: NO_QUOTAS, ...SETTLED_AT_ONCE })
   .map(([name, value]) => `, ${name}: ${JSON.stringify(value)}`)
   .join('');
 
-test.each([
-  ['pkcs11', 'pkcs11'],
-  ['pkcs11', 'kms'],
-  ['pkcs11', 'vault'],
-  ['yubihsm', 'pkcs11'],
-  ['yubihsm', 'kms'],
-  ['vault', 'pkcs11'],
-])('from %s to %s', async (from, to) => {
+test.each(
+  everyNth(3, [
+    ['pkcs11', 'pkcs11'],
+    ['pkcs11', 'kms'],
+    ['pkcs11', 'vault'],
+    ['yubihsm', 'pkcs11'],
+    ['yubihsm', 'kms'],
+    ['vault', 'pkcs11'],
+  ]),
+)('from %s to %s', async (from, to) => {
   const target = simulated('target', to, to === 'kms' ? QUICK_KMS : '');
   const fixture = new MigrationFixture(simulated('source', from) + target + simulated('spare', 'pkcs11'));
   for (const type of ['aes-256', 'ec-p256']) {

@@ -9,6 +9,7 @@ import { type CliOptions, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { signFile } from '../support/migration/sign-file.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const COLUMNS = 100;
 const ROWS = 40;
@@ -98,17 +99,20 @@ test('list, show, dry run, run, Ctrl-C, status, resume, graph and report each fi
   expect((await piped('graph classic-to-cloudhsm')).stdout).toMatch(/^%% the run\nstateDiagram-v2/);
 });
 
-test('resume latest finds the paused run behind a newer one that is done, and only names it to a script', async () => {
-  const { cwd, piped } = await aFolder();
-  await piped('simulator fill classic --count 3 --prefix payments-');
-  await startCli(['run', 'classic-to-cloudhsm', '--yes'], { cwd, signals: ctrlC(1) }).result;
-  const { run } = (await piped('status --json')).json;
-  await piped('run classic-to-cloudhsm --yes');
-  expect((await piped('resume latest', 2)).stderr).toContain(`keyferry resume ${run}`);
-  expect((await startCli(['resume', 'latest'], { cwd, launcher: TERMINAL }).result).code).toBe(0);
-  expect((await piped(`status ${run} --json`)).json.state).toBe('done');
-  expect((await piped('resume latest', 2)).stderr).toContain('[run-finished]');
-});
+soakTest(
+  'resume latest finds the paused run behind a newer one that is done, and only names it to a script',
+  async () => {
+    const { cwd, piped } = await aFolder();
+    await piped('simulator fill classic --count 3 --prefix payments-');
+    await startCli(['run', 'classic-to-cloudhsm', '--yes'], { cwd, signals: ctrlC(1) }).result;
+    const { run } = (await piped('status --json')).json;
+    await piped('run classic-to-cloudhsm --yes');
+    expect((await piped('resume latest', 2)).stderr).toContain(`keyferry resume ${run}`);
+    expect((await startCli(['resume', 'latest'], { cwd, launcher: TERMINAL }).result).code).toBe(0);
+    expect((await piped(`status ${run} --json`)).json.state).toBe('done');
+    expect((await piped('resume latest', 2)).stderr).toContain('[run-finished]');
+  },
+);
 
 test('resume latest only names an older run that destroys keys', async () => {
   const { cwd, piped } = await aFolder();
@@ -124,7 +128,7 @@ test('resume latest only names an older run that destroys keys', async () => {
   expect((await piped(`status ${run} --json`)).json.state).toBe('paused');
 });
 
-test('the temporary keys of a paused migration are on devices, and not on the roles of its playbook', async () => {
+soakTest('the temporary keys of a paused migration are on devices, and not on the roles of its playbook', async () => {
   const { cwd, piped } = await aFolder();
   await piped('simulator fill classic --count 3 --prefix payments-');
   const { stdout } = await startCli(['migrate', '--yes'], { cwd, signals: ctrlC(1) }).result;
@@ -151,7 +155,7 @@ test('the block to paste has no active statement while its manifest is commented
   expect(stdout).not.toMatch(/^ *elsewhere:/m);
 });
 
-test.each([
+soakTest.each([
   ['luna-classic', 'classic'],
   ['cloudhsm', 'cluster'],
   ['yubihsm', 'token'],
@@ -168,21 +172,24 @@ test.each([
   );
 });
 
-test('a simulated Luna stores the certificates of sample pairs, and a new cluster refuses before any key', async () => {
-  const { piped } = await aFolder();
-  await piped('simulator fill classic --count 1 --prefix bare- --type ec-p256');
-  await piped('simulator fill classic --count 1 --prefix web- --type ec-p256 --certificates');
-  await piped('simulator fill classic --count 1 --certificates', 2);
-  const { stdout } = await piped('migrate --dry-run -i subject=CN={label}');
-  expect(stdout).toContain('1 signing key with a self-signed certificate: web-0001.');
-  const refused = await piped('simulator fill cluster --count 1 --type ec-p256 --certificates', 7);
-  expect([refused.stderr, (await piped('keys cluster --json')).json.keys]).toEqual([
-    expect.stringContaining('certificate-storage'),
-    [],
-  ]);
-});
+soakTest(
+  'a simulated Luna stores the certificates of sample pairs, and a new cluster refuses before any key',
+  async () => {
+    const { piped } = await aFolder();
+    await piped('simulator fill classic --count 1 --prefix bare- --type ec-p256');
+    await piped('simulator fill classic --count 1 --prefix web- --type ec-p256 --certificates');
+    await piped('simulator fill classic --count 1 --certificates', 2);
+    const { stdout } = await piped('migrate --dry-run -i subject=CN={label}');
+    expect(stdout).toContain('1 signing key with a self-signed certificate: web-0001.');
+    const refused = await piped('simulator fill cluster --count 1 --type ec-p256 --certificates', 7);
+    expect([refused.stderr, (await piped('keys cluster --json')).json.keys]).toEqual([
+      expect.stringContaining('certificate-storage'),
+      [],
+    ]);
+  },
+);
 
-test('validate and plan advise the comparison that a key service can make', async () => {
+soakTest('validate and plan advise the comparison that a key service can make', async () => {
   const { cwd, piped } = await aFolder('luna-classic', 'kms');
   const playbook = parse((await piped('playbooks classic-to-kms')).stdout);
   const write = (...more: readonly object[]): void => {
@@ -212,14 +219,14 @@ test('validate and plan advise the comparison that a key service can make', asyn
   expect((await piped('plan own.yaml --format html', 3)).stdout.match(/(?<=<h2>)[^<]+/)?.[0]).toBe('What is blocked');
 });
 
-test('the page of a migration begins with what is blocked', async () => {
+soakTest('the page of a migration begins with what is blocked', async () => {
   const { piped, read } = await aFolder();
   await piped('simulator fill classic --count 1 --type ec-p256 --nonextractable-share 1');
   await piped('migrate --html plan.html', 3);
   expect(read('plan.html').match(/(?<=<h2>)[^<]+/)?.[0]).toBe('What is blocked');
 });
 
-test('approve suggests migrate if migrate has begun the run', async () => {
+soakTest('approve suggests migrate if migrate has begun the run', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pay-', 1);
   const playbook = parse((await fixture.keyferry('playbooks', 'to-hsm')).stdout);

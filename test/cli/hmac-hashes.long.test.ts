@@ -6,7 +6,7 @@ import type { MigrationDocument } from '../../src/operations/report/documents.ts
 import { KMS_TARGET, withHmacKeys } from '../support/kms/hmac-keys.ts';
 import { servedTarget } from '../support/kms/served-target.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { sized, soakTest } from '../support/runner/sizes.ts';
 import { prepareYubiHsm } from '../support/yubihsm/working-keys.ts';
 
 const lines = (inputs = '', more = ''): string =>
@@ -37,7 +37,8 @@ test('the plan shows a guessed hash, and the old keys stay until somebody confir
   await fixture.retire(0, 2);
 });
 
-test('32 bytes move with a guess that keeps the old key, and other lengths wait for a hash', async () => {
+// CI has this protection in "the plan shows a guessed hash, and the old keys stay until somebody confirms it".
+soakTest('32 bytes move with a guess that keeps the old key, and other lengths wait for a hash', async () => {
   const fixture = await withHmacKeys([
     { label: 'usual', bytes: 32 },
     { label: 'long', bytes: 128 },
@@ -88,7 +89,8 @@ test('a key whose type names its hash keeps that hash, as a copy and as a succes
   expect(await withHash(fixture, 'sha384')).toEqual(['moved', 'replaced']);
 });
 
-test('a YubiHSM names its hashes, so only the one that KMS lacks needs a confirmation', async () => {
+// CI has this protection in "the plan shows a guessed hash, and the old keys stay until somebody confirms it".
+soakTest('a YubiHSM names its hashes, so only the one that KMS lacks needs a confirmation', async () => {
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS_TARGET);
   const can = ['sign-hmac', 'verify-hmac'] as const;
   await prepareYubiHsm(fixture, [
@@ -101,7 +103,7 @@ test('a YubiHSM names its hashes, so only the one that KMS lacks needs a confirm
   expect(await withHash(fixture, 'sha512')).toEqual(['strong']);
 });
 
-test.each(sized([false], [true, false]))(
+soakTest.each(sized([false], [true, false]))(
   'the advice for a wrong hash leads to a new KMS key (exportable: %s)',
   async (isExportable) => {
     const { entry, call } = await servedTarget();

@@ -10,6 +10,7 @@ import { runCli } from '../support/cli/cli-in-process.ts';
 import { makeNssToken } from '../support/modules/nss.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../support/modules/softhsm.ts';
 import { TokenOracle } from '../support/modules/token-oracle.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const MODULES = '.config/pkcs11/modules';
@@ -43,7 +44,7 @@ async function initWith(dir: string, picks: readonly string[]): Promise<CliResul
   return await result;
 }
 
-test('Enter writes simulated devices, but nothing beside another migration.yaml', async () => {
+soakTest('Enter writes simulated devices, but nothing beside another migration.yaml', async () => {
   mkdirSync(join(cwd, 'taken'), { mode: 0o755 });
   writeFileSync(join(cwd, 'taken/migration.yaml'), 'mine');
   expect((await keyferry(['init', 'taken'], [['Number [1]', '']])).code).toBe(2);
@@ -54,7 +55,7 @@ test('Enter writes simulated devices, but nothing beside another migration.yaml'
   expect(yamlIn('trial/devices.yaml').devices.classic.driver).toBe('simulated');
 });
 
-test('every route gets a migration.yaml that names its devices', async () => {
+soakTest('every route gets a migration.yaml that names its devices', async () => {
   const { routes } = JSON.parse(readFileSync(new URL('../../playbooks/starter.json', import.meta.url), 'utf8'));
   for (const { from, to } of routes) {
     const dir = `${from}-${to}`;
@@ -86,7 +87,7 @@ test('loads only a trusted module that the operator picks, and survives its cras
   expect(existsSync(join(cwd, 'none'))).toBe(false);
 });
 
-test('offers modules that p11-kit does not know, and asks for the folders of NSS databases', async () => {
+soakTest('offers modules that p11-kit does not know, and asks for the folders of NSS databases', async () => {
   const [old, next] = ['nss-old', 'nss-new'].map((name) => makeNssToken(join(cwd, name), '1234'));
   const database = (folder: string): readonly string[] => ['softokn3', folder, 'NSS Certificate DB'];
   const picks = ['real tokens', 'softokn3', 'nowhere', ...database('nss-old'), ...database('nss-new')];

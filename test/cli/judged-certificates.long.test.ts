@@ -15,7 +15,7 @@ import {
   waits,
   work,
 } from '../support/migration/migration-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const [REAL, NAMESAKE, PARTNER] = [new Authority('Real CA'), new Authority('Real CA'), new Authority('Partner, Inc.')];
 const ROOT = REAL.root();
@@ -41,7 +41,7 @@ async function reasonIn(fixture: MigrationFixture): Promise<string | undefined> 
   return items?.find(({ label }) => label === 'web')?.reason;
 }
 
-describe.each(['in a file', 'on the device'])('a certificate %s', (place) => {
+describe.each(everyNth(2, ['in a file', 'on the device']))('a certificate %s', (place) => {
   test.each(
     everyNth(
       2,
@@ -106,7 +106,7 @@ test.each(everyNth(3, ['pkcs11', 'yubihsm', 'vault', 'kms']))(
   },
 );
 
-test('a chain in PKCS#7 with indefinite lengths is stored, although its CA is on the device too', async () => {
+soakTest('a chain in PKCS#7 with indefinite lengths is stored, although its CA is on the device too', async () => {
   const fixture = await requested();
   await putPair(fixture, 'root', REAL.pair, true);
   await fixture.migrate(4);
@@ -121,7 +121,7 @@ test('a chain in PKCS#7 with indefinite lengths is stored, although its CA is on
   expect(work(await fixture.migrate(0))).toEqual({ certificates: 1 });
 });
 
-test('a key whose certificate has an empty subject is replaced', async () => {
+soakTest('a key whose certificate has an empty subject is replaced', async () => {
   const names = { oid: '551d11', isCritical: true, value: Buffer.from('\x30\x0b\x82\x09a.example', 'latin1') };
   const parts = { subject: Uint8Array.of(0x30, 0), extensions: [names] };
   const fixture = await withWeb([REAL.issue('', WEB.publicKey, parts)]);
@@ -191,7 +191,8 @@ describe('the certificates of a key that moves without them', () => {
     await fixture.json(0, 'check');
   });
 
-  test('are kept in a file if Vault refuses them', async () => {
+  // CI has this protection in "are kept in a file, which counts only while it is whole".
+  soakTest('are kept in a file if Vault refuses them', async () => {
     const fixture = await withWeb([ROOT], { target: 'vault' });
     await putPair(fixture, 'root', REAL.pair, true);
     fixture.describe(`${WITHOUT.replace('{', '{ without_csr: true,')}\n${trusting('web')}`);

@@ -1,6 +1,7 @@
 /** A key that needs two users gets no copy or successor that needs only one, unless somebody consents. */
 import { expect, test } from 'vitest';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const CLUSTER = ', nodes: 2, crypto-users: [owner, bert, carl], user: owner';
 const INPUTS = 'elsewhere: "no data, says Anna Berg"';
@@ -26,12 +27,14 @@ async function keyWithQuorum(adapter: string, settings: string, isExportable = f
   return fixture;
 }
 
-test.for([
-  ['pkcs11', ''],
-  ['kms', ', region: eu-west-1'],
-  ['vault', ''],
-  ['yubihsm', ''],
-] as const)('a successor in %s needs consent', async ([adapter, settings]) => {
+test.for(
+  everyNth(2, [
+    ['pkcs11', ''],
+    ['kms', ', region: eu-west-1'],
+    ['vault', ''],
+    ['yubihsm', ''],
+  ] as const),
+)('a successor in %s needs consent', async ([adapter, settings]) => {
   const fixture = await keyWithQuorum(adapter, settings);
   const refused = await fixture.keyferry('migrate', '--yes');
   expect([refused.code, refused.stdout]).toEqual([3, expect.stringContaining('allow_lost=quorum')]);

@@ -5,6 +5,7 @@ import { TransitEngine } from '../../src/simulators/vault/transit-engine.ts';
 import { STORES } from '../sequences/stores.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 class Fixture extends MigrationFixture {
   constructor(target: string, lines = '') {
@@ -51,10 +52,12 @@ describe('into an HSM', () => {
     expect(await fixture.labels('target')).toEqual(['other', 'other:v2', 'second', 'shop', 'shop:v3', 'shop:v4']);
   });
 
-  test.each([
-    ['orders:v1', 'orders', 'orders:v2, orders:v3'],
-    ['orders:v3', 'orders:v3', 'orders, orders:v2'],
-  ])('the row %s moves one version, and migrate and check name the others', async (row, arrived, others) => {
+  test.each(
+    everyNth(2, [
+      ['orders:v1', 'orders', 'orders:v2, orders:v3'],
+      ['orders:v3', 'orders:v3', 'orders, orders:v2'],
+    ]),
+  )('the row %s moves one version, and migrate and check name the others', async (row, arrived, others) => {
     const fixture = new Fixture('pkcs11', 'keys: keys.csv');
     fixture.create('orders', 3);
     fixture.write('keys.csv', `label\n${row}\n`);
@@ -98,7 +101,7 @@ describe('into an HSM', () => {
 });
 
 describe('into another Vault', () => {
-  test('survey names one route for all versions, and to-vault holds all of them back', async () => {
+  soakTest('survey names one route for all versions, and to-vault holds all of them back', async () => {
     const fixture = new Fixture('vault');
     fixture.create('orders', 3);
     const { keys } = await fixture.json<{ keys: { by: string }[] }>(0, 'survey', 'source', '--to', 'target');
@@ -246,7 +249,7 @@ describe('an AES key that is deleted and created again', () => {
     expect((await fixture.labels('target')).filter((label) => label.startsWith('orders'))).toEqual([]);
   });
 
-  test.each(['pkcs11', 'vault'])('keeps its only copy on %s in a rollback', async (target) => {
+  test.each(everyNth(2, ['pkcs11', 'vault']))('keeps its only copy on %s in a rollback', async (target) => {
     const fixture = new Fixture(target);
     fixture.create('orders', 2);
     const { runs } = await fixture.migrate(0);

@@ -5,6 +5,7 @@ import { yubiHsm } from '../sequences/names/yubihsm.ts';
 import { type ServedTarget, servedTarget } from '../support/kms/served-target.ts';
 import { aCipher, YubiHsmToKms } from '../support/kms/yubihsm-to-kms.ts';
 import { work } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { aSigner, asAdministrator, UNUSED } from '../support/yubihsm/working-keys.ts';
 
 const SIGNING = { KeySpec: 'ECC_NIST_P256', KeyUsage: 'SIGN_VERIFY' };
@@ -61,7 +62,7 @@ test('check does not say that KMS has the material of a key that was created aga
   for (const _ of [1, 2]) expect(await reason()).toMatch(/^it differs from the key with this name whose material/);
 });
 
-test('a survey does not replace an exportable key whose alias another key takes', async () => {
+soakTest('a survey does not replace an exportable key whose alias another key takes', async () => {
   const kms = await servedTarget();
   await kms.prepare('alias/keyferry/taken', SIGNING);
   const fixture = await new YubiHsmToKms(kms).generate(aSigner('seal', 1), aSigner('seal', 2), aSigner('taken', 3));
@@ -147,7 +148,8 @@ test('a key that was generated again under its name inherits no copy', async () 
   expect(await stateOf(kms, KeyId)).toBe('Enabled');
 });
 
-test('a renamed key of a YubiHSM keeps its prepared key, up to its destruction and the evidence', async () => {
+// CI has this protection in "prepared keys get their material, and nothing else about them changes".
+soakTest('a renamed key of a YubiHSM keeps its prepared key, up to its destruction and the evidence', async () => {
   const kms = await servedTarget();
   const [disk, seal] = [await kms.prepare('alias/app/disk'), await kms.prepare('alias/app/seal', SIGNING)];
   const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10), aSigner('seal', 0x11));

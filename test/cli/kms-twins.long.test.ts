@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { type ServedTarget, servedTarget } from '../support/kms/served-target.ts';
 import { aCipher, YubiHsmToKms } from '../support/kms/yubihsm-to-kms.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { aSigner } from '../support/yubihsm/working-keys.ts';
 
 const keyIds = async (kms: ServedTarget): Promise<string[]> =>
@@ -56,11 +57,13 @@ async function untag(kms: ServedTarget): Promise<void> {
   for (const KeyId of await keyIds(kms)) await kms.ask('UntagResource', { KeyId, TagKeys: ['keyferry:origin'] });
 }
 
-test.each([
-  ['its tag', '-0001'],
-  ['its tag', '-b'],
-  ['the records', '-b'],
-])('a twin finds the KMS key by %s, with labels that end with %s', async (way, ending) => {
+test.each(
+  everyNth(2, [
+    ['its tag', '-0001'],
+    ['its tag', '-b'],
+    ['the records', '-b'],
+  ]),
+)('a twin finds the KMS key by %s, with labels that end with %s', async (way, ending) => {
   const kms = await servedTarget();
   const fixture = await new Twins(kms).create(TYPES, ending);
   await fixture.migrate(4);
@@ -159,7 +162,7 @@ test('the plan blocks an alias that cannot move to a key of another type or usag
   expect(await kms.describe('disk-b')).toMatchObject({ KeyState: 'Enabled' });
 });
 
-test('both devices can go in the end', async () => {
+soakTest('both devices can go in the end', async () => {
   const kms = await servedTarget();
   const fixture = await new Twins(kms).create(TYPES);
   const inputs = { wrapping_bits: 2048, elsewhere: 'nothing, says Anna', allow_lost: 'sign,verify,wrap,unwrap' };

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { withKeyPairs } from '../support/kms/key-pairs.ts';
 import { servedTarget } from '../support/kms/served-target.ts';
 import { type MigrationFixture, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const lines = (inputs = '', more = ''): string =>
   `escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna", ${inputs} }\n${more}`;
@@ -56,7 +56,7 @@ test('the plan, its page and its approvers get the losses for which the check la
   expect((await fixture.migrate(0, '--dry-run')).cannotBeUndone).toEqual([]);
 });
 
-test('a long list of names is shortened, and --items and the page have every key', async () => {
+soakTest('a long list of names is shortened, and --items and the page have every key', async () => {
   const labels = Array.from({ length: 12 }, (_, at) => `pair-${at + 10}`);
   const fixture = await withKeyPairs(labels.map((label) => ({ label, type: 'ec', uses: ['sign', 'derive'] })));
   const note = /gets the usage KEY_AGREEMENT for ever, and will not be able to sign/g;
@@ -138,7 +138,7 @@ test('a resumed run follows its rows, and skips a key whose cell has changed sin
   expect(await fixture.labels('target', 'key.decrypt')).toEqual(['mail']);
 });
 
-test('on another target, the column has no effect, and the plan says so', async () => {
+soakTest('on another target, the column has no effect, and the plan says so', async () => {
   const fixture = await withKeyPairs([{ ...MAIL, isExportable: false }], simulated('target', 'pkcs11'));
   fixture.write('keys.csv', 'label,kms-usage\nmail,ENCRYPT_DECRYPT\n');
   fixture.describe(`inputs: { subject: "CN={label}" }\n${LIST}`);

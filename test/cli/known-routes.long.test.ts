@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048 }';
 
@@ -33,7 +34,7 @@ const changeKey = (fixture: MigrationFixture, device: string, LABEL: string, to:
     await module.C_SetAttributeValue(session, handle, template(to));
   });
 
-test('a check between two waves makes no plan', async () => {
+soakTest('a check between two waves makes no plan', async () => {
   const fixture = await withKeys('orders', 'mail');
   fixture.write('keys.csv', 'label,wave\norders,pilot\nmail,rest\n');
   fixture.describe(`keys: keys.csv\n${INPUTS}`);
@@ -41,7 +42,7 @@ test('a check between two waves makes no plan', async () => {
   expect(await check(fixture)).toEqual({ hasPlanned: false, blocked: [] });
 });
 
-test('a route is planned once, and again after a change of the migration or of the key', async () => {
+soakTest('a route is planned once, and again after a change of the migration or of the key', async () => {
   const fixture = await withKeys('orders', 'mail');
   const hasPlanned = async (): Promise<boolean> => (await check(fixture)).hasPlanned;
   expect([await hasPlanned(), await hasPlanned(), await hasPlanned()]).toEqual([true, false, false]);

@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { filesToReencrypt, forCloudPackages, PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const LABELS = ['prod/db', '../up', '-rf', "a'$(b)", 'x'.repeat(5000), `${'y'.repeat(300)}/z`, 'ü'.repeat(125)];
 
@@ -25,14 +26,14 @@ const inputs = (values: object): string[] => Object.entries(values).flatMap((pai
 const PACKAGE = { prefix: '', folder: 'packages', service: 'vault', destination: 't', wrapping_key: 'wrapping.pem' };
 const written = (fixture: PlaybookFixture): string[] => readdirSync(join(fixture.dir, 'packages'));
 
-test.each([false, true])('every key gets a package in the folder itself (with_id: %s)', async (withId) => {
+test.each(everyNth(2, [false, true]))('every key gets a package in the folder itself (with_id: %s)', async (withId) => {
   const fixture = await fixtureWith('generate-key', AES);
   await fixture.json('run', 'hsm-to-cloud-package', '--yes', ...inputs({ ...PACKAGE, with_id: withId }));
   expect(written(fixture).filter((name) => /^[\w-]+\.(b64|upload\.sh)$/.test(name))).toHaveLength(2 * LABELS.length);
   if (!withId) expect(written(fixture)).toContain('prod-db.b64');
 });
 
-test('every key gets a CSR', async () => {
+soakTest('every key gets a CSR', async () => {
   const fixture = await fixtureWith('generate-ec-key-pair', { purpose: 'signing', curve: 'P-256' });
   const values = { prefix: '', folder: 'packages', subject: 'CN=new', with_id: true };
   await fixture.json('run', 'replace-signing-keys', '--yes', ...inputs(values));

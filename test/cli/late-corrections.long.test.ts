@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { encryptFile, HEADING, LISTED, MANIFEST, screenOf } from '../support/files/listed-data.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
-test('migrate names the keys for which a corrected label or input comes too late', async () => {
+soakTest('migrate names the keys for which a corrected label or input comes too late', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('moved-', 1);
   await fixture.fill('fixed-', 1, { isExportable: false });
@@ -21,7 +22,7 @@ test('migrate names the keys for which a corrected label or input comes too late
   expect(screen).toMatch(/2 keys \([^)]*\) arrived on target with extractable: true, but that input is false now\./);
 });
 
-test('a new label that comes too late does not keep the old key from its destruction', async () => {
+soakTest('a new label that comes too late does not keep the old key from its destruction', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('moved-', 1);
   fixture.write('keys.csv', 'label,new-label\nmoved-0001,\n');
@@ -37,7 +38,7 @@ test('a new label that comes too late does not keep the old key from its destruc
   expect([await fixture.labels('source'), await fixture.labels('target')]).toEqual([[], ['moved-0001']]);
 });
 
-test('migrate names an escrow copy with a mistyped label, and its advice corrects the label', async () => {
+soakTest('migrate names an escrow copy with a mistyped label, and its advice corrects the label', async () => {
   const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.fill('moved-', 1);
   fixture.write('keys.csv', 'label,new-label\nmoved-0001,odrers\n');

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MigrationFixture, simulated, waits } from '../support/migration/migration-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 interface Checked {
   readonly counts: Record<string, number>;
@@ -16,7 +17,7 @@ async function movedTo(adapter: string, more = ''): Promise<MigrationFixture> {
 
 const STEP_1 = ['run', 'retire-keys-1-stop-encrypting', '--yes'];
 
-describe.each(['vault', 'yubihsm'])('a copy in %s that lacks uses', (adapter) => {
+describe.each(everyNth(2, ['vault', 'yubihsm']))('a copy in %s that lacks uses', (adapter) => {
   test('keeps the old key until the migration names every lost use', async () => {
     const fixture = await movedTo(adapter);
     const { counts, lostUses } = await fixture.json<Checked>(5, 'check');
@@ -57,7 +58,7 @@ test('a use is not lost if another checked copy has it', async () => {
   await fixture.json(0, 'check', 'source', 'target', 'spare');
 });
 
-test('Luna to CloudHSM needs no consent', async () => {
+soakTest('Luna to CloudHSM needs no consent', async () => {
   const fixture = new MigrationFixture(simulated('source', 'luna-classic') + simulated('target', 'cloudhsm'));
   for (const type of ['aes-128', 'aes-256', 'des3']) await fixture.fill(`${type}-`, 1, { type });
   await fixture.migrate(0);

@@ -147,7 +147,7 @@ test('a row that a run has seen needs its key until migrate has read the manifes
   await fixture.json(0, 'check');
 });
 
-test('check --migration names the new place of a file, and the key is free again', async () => {
+soakTest('check --migration names the new place of a file, and the key is free again', async () => {
   const fixture = await switchedOff();
   renameSync(join(fixture.dir, 'migration.yaml'), join(fixture.dir, 'job.yaml'));
   await expectSaid(fixture, CHECK, 5, 'its file migration.yaml is missing');
@@ -206,12 +206,15 @@ describe('a key that has moved', () => {
   });
 });
 
-test('files that are re-encrypted are not asked for again when another key gets its successor at the cut-over', async () => {
-  const fixture = await withListedFiles();
-  expect(waits(await fixture.migrate(4, '--allow-plaintext'))).toEqual(['cut-over']);
-  await fixture.fill('late-', 1, { isExportable: false });
-  expect((await fixture.keyferry('migrate', '--dry-run')).stdout).not.toContain('re-encrypted (');
-  const result = await fixture.migrate(4, '--cut-over');
-  // The statement is older than the late key.
-  expect([work(result), waits(result)]).toEqual([{ replace: 1, 'cut-over': 2 }, ['data']]);
-});
+soakTest(
+  'files that are re-encrypted are not asked for again when another key gets its successor at the cut-over',
+  async () => {
+    const fixture = await withListedFiles();
+    expect(waits(await fixture.migrate(4, '--allow-plaintext'))).toEqual(['cut-over']);
+    await fixture.fill('late-', 1, { isExportable: false });
+    expect((await fixture.keyferry('migrate', '--dry-run')).stdout).not.toContain('re-encrypted (');
+    const result = await fixture.migrate(4, '--cut-over');
+    // The statement is older than the late key.
+    expect([work(result), waits(result)]).toEqual([{ replace: 1, 'cut-over': 2 }, ['data']]);
+  },
+);

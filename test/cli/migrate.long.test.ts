@@ -8,6 +8,7 @@ import type { PlanDocument } from '../../src/operations/report/documents.ts';
 import { startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture, simulated, waits, work } from '../support/migration/migration-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 
@@ -60,7 +61,7 @@ describe('a list of keys', () => {
     }
   });
 
-  test('can be names, ids or URIs, or what the survey has written', async () => {
+  soakTest('can be names, ids or URIs, or what the survey has written', async () => {
     const fixture = await aFixture();
     await fixture.fill('web-', 1, { type: 'ec-p256' });
     const { keys } = await fixture.json<{ keys: { label: string; id: string }[] }>(0, 'keys', 'source');
@@ -162,26 +163,29 @@ describe('a migration', () => {
     expect(await fixture.labels('source', 'key.encrypt')).toHaveLength(3);
   });
 
-  test.each(['yubihsm', 'vault'])('to %s retires an old key only after its copy has arrived', async (adapter) => {
-    const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', adapter));
-    const attributes =
-      'attributes: { encrypt: true, decrypt: true, sign: false, verify: false, wrap: false, unwrap: false }';
-    const step = `{ do: source.generate-key, with: { type: aes, bits: 256, label: ledger, extractable: true, ${attributes} } }`;
-    fixture.write('one.yaml', `keyferry: 1\nplaybook: one\ndevices: { source: pkcs11 }\nprepare: [${step}]\n`);
-    await fixture.json(0, 'run', 'one.yaml', '--yes');
-    await fixture.retire(4, 1);
-    expect(await fixture.labels('source', 'key.encrypt')).toEqual(['ledger']);
-    // Vault cannot decrypt what the HSM has encrypted.
-    if (adapter === 'vault') fixture.describe('inputs: { elsewhere: nothing }');
-    expect(await fixture.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
-    await fixture.retire(0, 1);
-    expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);
-    await fixture.retire(0, 2);
-    expect(await fixture.labels('source', 'key.decrypt')).toEqual([]);
-    expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
-  });
+  test.each(everyNth(2, ['yubihsm', 'vault']))(
+    'to %s retires an old key only after its copy has arrived',
+    async (adapter) => {
+      const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', adapter));
+      const attributes =
+        'attributes: { encrypt: true, decrypt: true, sign: false, verify: false, wrap: false, unwrap: false }';
+      const step = `{ do: source.generate-key, with: { type: aes, bits: 256, label: ledger, extractable: true, ${attributes} } }`;
+      fixture.write('one.yaml', `keyferry: 1\nplaybook: one\ndevices: { source: pkcs11 }\nprepare: [${step}]\n`);
+      await fixture.json(0, 'run', 'one.yaml', '--yes');
+      await fixture.retire(4, 1);
+      expect(await fixture.labels('source', 'key.encrypt')).toEqual(['ledger']);
+      // Vault cannot decrypt what the HSM has encrypted.
+      if (adapter === 'vault') fixture.describe('inputs: { elsewhere: nothing }');
+      expect(await fixture.migrate(0)).toMatchObject({ state: 'done', check: { canGo: true } });
+      await fixture.retire(0, 1);
+      expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);
+      await fixture.retire(0, 2);
+      expect(await fixture.labels('source', 'key.decrypt')).toEqual([]);
+      expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
+    },
+  );
 
-  test('to Vault by playbook leads the overview to the retirement', async () => {
+  soakTest('to Vault by playbook leads the overview to the retirement', async () => {
     const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'vault'));
     rmSync(join(fixture.dir, 'migration.yaml'));
     await fixture.json(0, 'run', 'to-vault', '--yes');
@@ -197,7 +201,8 @@ describe('a migration', () => {
     expect(await fixture.labels('source', 'key.encrypt')).toEqual([]);
   });
 
-  test('to a YubiHSM names the uses that AES keys lose there, and keeps the old keys', async () => {
+  // CI has this protection in cli/lost-uses.long.test.ts.
+  soakTest('to a YubiHSM names the uses that AES keys lose there, and keeps the old keys', async () => {
     const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
     const { stages, check } = await fixture.migrate(4);
     expect(JSON.stringify(stages)).toContain('wrap=true, unwrap=true: target does not support this use');
@@ -264,7 +269,7 @@ describe('a migration', () => {
     expect(await fixture.labels('source', 'key.decrypt')).toHaveLength(3);
   });
 
-  test('to a YubiHSM replaces the keys that cannot move', async () => {
+  soakTest('to a YubiHSM replaces the keys that cannot move', async () => {
     const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
     await fixture.fill('fixed-', 1, { isExportable: false });
     const result = await fixture.migrate(4);
@@ -274,7 +279,8 @@ describe('a migration', () => {
     ]);
   });
 
-  test('works in the library, with one question', async () => {
+  // CI has this protection in library/migration.long.test.ts.
+  soakTest('works in the library, with one question', async () => {
     const fixture = await aFixture();
     const session = await openSession({
       devices: join(fixture.dir, 'devices.yaml'),
@@ -292,7 +298,7 @@ describe('a migration', () => {
   });
 });
 
-test('the plans of run and migrate fit on a terminal of 80 by 24, and a reason stands once', async () => {
+soakTest('the plans of run and migrate fit on a terminal of 80 by 24, and a reason stands once', async () => {
   const fixture = await aFixture();
   await fixture.fill('more-', 50);
   await fixture.fill('fixed-', 45, { isExportable: false });
@@ -306,10 +312,12 @@ test('the plans of run and migrate fit on a terminal of 80 by 24, and a reason s
   expect(await lines('plan', 'to-hsm', '--verbose')).toContain('For each key:');
 });
 
-test.each([
-  ['at the very end of a stage', undefined, 'has not started its next run'],
-  ['just after a stage', true, 'Done · 3 of 3'],
-] as const)('a Ctrl-C %s keeps the next stage from starting', async (_moment, isStored, text) => {
+test.each(
+  everyNth(2, [
+    ['at the very end of a stage', undefined, 'has not started its next run'],
+    ['just after a stage', true, 'Done · 3 of 3'],
+  ] as const),
+)('a Ctrl-C %s keeps the next stage from starting', async (_moment, isStored, text) => {
   const fixture = await aFixture();
   await fixture.fill('locked-', 1, { isExportable: false });
   // The second entry of this kind is the last one of the first run.

@@ -22,6 +22,7 @@ import { runCli } from '../support/cli/cli-in-process.ts';
 import { commandsIn } from '../support/cli/folder-commands.ts';
 import { changed } from '../support/engine/engine-harness.ts';
 import { simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
@@ -216,7 +217,8 @@ describe('a migration', () => {
     rmSync(bench.dir, { recursive: true });
   });
 
-  test('compares older keys with verify, and replaces deleted keys with retry', async () => {
+  // CI has this protection in "records a failed verify until the missing keys are back".
+  soakTest('compares older keys with verify, and replaces deleted keys with retry', async () => {
     const bench = await simulatedMigration({ count: 4 });
     const keyferry = commandsIn(bench.dir).run;
     const summary = async () => lastJson(await keyferry('status', '--json'));
@@ -248,7 +250,7 @@ describe('a migration', () => {
     rmSync(bench.dir, { recursive: true });
   });
 
-  test('shows its progress on a page whose address contains a token (status --watch --html)', async () => {
+  soakTest('shows its progress on a page whose address contains a token (status --watch --html)', async () => {
     const bench = await simulatedMigration({ count: 2 });
     const keyferry = commandsIn(bench.dir).run;
     expect((await keyferry('run', 'playbook.yaml', '--yes')).code).toBe(0);
@@ -271,7 +273,7 @@ describe('a migration', () => {
     rmSync(bench.dir, { recursive: true });
   });
 
-  test('can be planned with the files from init, without changes to them', async () => {
+  soakTest('can be planned with the files from init, without changes to them', async () => {
     const cwd = folderOfTest();
     const { routes } = JSON.parse(readFileSync(join(REPOSITORY, 'playbooks/starter.json'), 'utf8'));
     for (const { from, to } of routes) {
@@ -360,7 +362,7 @@ describe('an interruption', () => {
     });
   });
 
-  test.each([
+  soakTest.each([
     [true, 130, 'paused'],
     [false, 0, 'done'],
   ])('by a hangup pauses a run only if it has a terminal (%s)', async (hasTerminal, code, state) => {

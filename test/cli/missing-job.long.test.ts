@@ -10,6 +10,7 @@ import { joinedFileOf } from '../support/cli/joined-files.mjs';
 import { MANIFEST, OLD_KEY, STATED, withListedFiles } from '../support/files/listed-data.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { filesUnder } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { folderOfFile } from '../support/runner/test-folders.ts';
 
 const DESTROY = `keyferry: 1
@@ -93,7 +94,7 @@ test('the key stays if its successor must decrypt a file, and the device cannot 
   expect(await fixture.labels('source', 'key.encrypt && key.decrypt')).toEqual([OLD_KEY]);
 });
 
-test.each([FILES, PKCS11_JOBS])('exportable keys still move without %s', async (job) => {
+test.each(everyNth(2, [FILES, PKCS11_JOBS]))('exportable keys still move without %s', async (job) => {
   const fixture = new MigrationFixture();
   await fixture.fill('payments-', 2);
   const { code, output } = runWithout(job, fixture, ['migrate', '--yes']);

@@ -14,7 +14,7 @@ import {
 } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
 import { filesUnder } from '../support/playbooks/playbook-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const BOTH = ['a.bin', 'b.bin'];
 const WHOLE = ['--allow-plaintext', '--cut-over'];
@@ -65,7 +65,8 @@ async function elsewhere(project: MigrationFixture, use: (project: MigrationFixt
 }
 
 describe('a project that is copied or moved', () => {
-  test('before the data stage', async () => {
+  // CI has this protection in "between re-encryption and commit".
+  soakTest('before the data stage', async () => {
     // The prepared project has been moved once already.
     await inCopy(await replaced(), async (project) => {
       expect(work(await project.migrate(0, ...WHOLE))).toEqual({ data: 2, 'cut-over': 2 });
@@ -83,7 +84,8 @@ describe('a project that is copied or moved', () => {
     });
   });
 
-  test('after the commit, and its runs are verified and rolled back there', async () => {
+  // CI has this protection in "that has lost … rolls back its own files".
+  soakTest('after the commit, and its runs are verified and rolled back there', async () => {
     const original = await replaced();
     const [data, commit] = (await original.migrate(0, ...WHOLE)).runs.map(({ run }) => run);
     await elsewhere(original, async (project) => {
@@ -110,7 +112,8 @@ describe('a project that is copied or moved', () => {
     });
   });
 
-  test('with a run that was killed while it wrote the CSRs', async () => {
+  // CI has this protection in "with a run that was killed in file.…".
+  soakTest('with a run that was killed while it wrote the CSRs', async () => {
     const original = new MigrationFixture();
     await original.fill('web-', 2, { type: 'ec-p256', isExportable: false });
     await kill(original, 'generate-successor-pair');
@@ -137,7 +140,7 @@ describe('a copy', () => {
     expect([code, stdout]).toEqual([5, expect.stringContaining(`${copy.dir}/data/a.bin still needs it`)]);
   });
 
-  test('no longer needs the key for a file that is taken off its list', async () => {
+  soakTest('no longer needs the key for a file that is taken off its list', async () => {
     const original = await replaced();
     await reencrypt(original);
     await inCopy(original, async (copy) => {
@@ -178,7 +181,8 @@ describe('a copy', () => {
     await original.json(0, 'run', 'friday.plan', '--allow-plaintext', '--yes');
   });
 
-  test('whose absolute paths are corrected rolls back its own files', async () => {
+  // CI has this protection in "that has lost … rolls back its own files".
+  soakTest('whose absolute paths are corrected rolls back its own files', async () => {
     const original = await replaced();
     const rows = readFileSync(join(original.dir, MANIFEST), 'utf8');
     const list = (project: MigrationFixture) =>
@@ -207,7 +211,7 @@ describe('a copy', () => {
     });
   });
 
-  test('whose files have new times finishes its run with the next migrate', async () => {
+  soakTest('whose files have new times finishes its run with the next migrate', async () => {
     const original = await replaced();
     await kill(original, 'reencrypt', ...WHOLE);
     await inCopy(original, async (copy) => {
@@ -227,7 +231,7 @@ test('a state directory that has moved alone rolls back the files that have stay
   expect(namesIn(project)).toEqual([...BOTH, 'files.csv']);
 });
 
-test('files whose folder has got another name are found as soon as the migration names it', async () => {
+soakTest('files whose folder has got another name are found as soon as the migration names it', async () => {
   const project = await replaced();
   const run = await reencrypt(project);
   renameSync(join(project.dir, 'data'), join(project.dir, 'archive'));

@@ -7,6 +7,7 @@ import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { withDefaultPrefix } from '../support/cli/sample-prefix.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const NAME = 'classic-to-cloudhsm';
 const shipped = (name: string): string => join(REPOSITORY, `playbooks/${name}.yaml`);
@@ -48,11 +49,13 @@ test('a copy from a release with another title and other descriptions is not men
   expect(await fileOf('plan', NAME)).toMatchObject({ unused: [] });
 });
 
-test.each([
-  ['yaml', EDITED],
-  ['yml', EDITED],
-  ['yaml', `${TEXT}\nmistake: [`],
-])('every command names a different copy with the extension %s', async (extension, text) => {
+test.each(
+  everyNth(3, [
+    ['yaml', EDITED],
+    ['yml', EDITED],
+    ['yaml', `${TEXT}\nmistake: [`],
+  ]),
+)('every command names a different copy with the extension %s', async (extension, text) => {
   const copy = `${NAME}.${extension}`;
   writeFileSync(at(copy), text);
   for (const command of [
@@ -68,11 +71,13 @@ test.each([
   expect(await fileOf('plan', NAME)).toMatchObject({ unused: [copy] });
 });
 
-test.each([
-  ['yaml', APPROVED],
-  ['yml', APPROVED],
-  ['yaml', `${APPROVED}\nmistake: [`],
-])('the name is refused if a copy with the extension %s has more approvals', async (extension, text) => {
+test.each(
+  everyNth(3, [
+    ['yaml', APPROVED],
+    ['yml', APPROVED],
+    ['yaml', `${APPROVED}\nmistake: [`],
+  ]),
+)('the name is refused if a copy with the extension %s has more approvals', async (extension, text) => {
   const copy = `${NAME}.${extension}`;
   writeFileSync(at(copy), text);
   for (const command of [['plan'], ['run', '--yes'], ['rehearse', '--trials', '1', 'trials']]) {

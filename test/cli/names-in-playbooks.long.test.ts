@@ -8,6 +8,7 @@ import { inHsm } from '../sequences/device-keys.ts';
 import { screenOf } from '../support/files/listed-data.ts';
 import { MigrationFixture, work } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const KEY = 'key: "${{ key }}"';
 const MOVE = ['run', 'to-hsm', '-i', 'prefix=', '-i', 'wrapping_bits=2048', '--yes'];
@@ -55,7 +56,7 @@ test('a single playbook blocks only the key whose label is taken, until allow_lo
   expect(await fixture.labels('target')).toEqual(['master', 'master', 'orders']);
 });
 
-test.each(['01', 'a7'])('a playbook may first rename the key with its label and the id %s', async (id) => {
+test.each(everyNth(2, ['01', 'a7']))('a playbook may first rename the key with its label and the id %s', async (id) => {
   const fixture = await withTakenLabel(id);
   const steps = [
     '{ id: former, do: target.find-key, with: { name: "${{ key.label }}" } }',
@@ -183,7 +184,7 @@ test('a playbook may rename a key and generate another under its label, and the 
   expect(await fixture.labels('source')).toEqual(['former', 'master']);
 });
 
-test('keys that have shared a label get it back', async () => {
+soakTest('keys that have shared a label get it back', async () => {
   const fixture = new MigrationFixture();
   for (const name of ['master/01', 'master/02']) await generate(fixture, 'source', name);
   writeOwn(fixture, [renaming('"former-${{ key.id }}"')]);
@@ -233,7 +234,7 @@ test('a step that runs once gives no taken label to a key that stays', async () 
   expect(await fixture.labels('target')).toEqual(['master', 'other']);
 });
 
-test('steps that run once may rename a key, and then give its label to a new one', async () => {
+soakTest('steps that run once may rename a key, and then give its label to a new one', async () => {
   const fixture = new MigrationFixture();
   await generate(fixture, 'source', 'master/01');
   const steps = [
@@ -246,7 +247,7 @@ test('steps that run once may rename a key, and then give its label to a new one
   expect(await fixture.labels('source')).toEqual(['former', 'master']);
 });
 
-test('a playbook may delete a key, and then give its label to a new one', async () => {
+soakTest('a playbook may delete a key, and then give its label to a new one', async () => {
   const fixture = new MigrationFixture();
   await generate(fixture, 'source', 'master/01');
   writeOwn(fixture, [`delete-key, with: { ${KEY} }`, GENERATION]);

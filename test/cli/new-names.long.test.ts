@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { filesReadBy, LISTED, MANIFEST, OLD_KEY, withListedFiles } from '../support/files/listed-data.ts';
 import { type MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
 import { atDay, materialsOn } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const NEW_KEY = 'archive-2027';
 const rename = (fixture: MigrationFixture, name: string): void =>
@@ -23,10 +24,12 @@ const filesUnderKey = (fixture: MigrationFixture, label: string): string[] =>
 const addStranger = (fixture: MigrationFixture) =>
   fixture.json(0, 'simulator', 'fill', 'target', '--count', '1', '--prefix', 'archive-', '--nonextractable-share', '1');
 
-test.each([
-  ['another new name', 'archive-2028'],
-  ['no new name', ''],
-])('the list gives a key %s after its successor exists', async (_, name) => {
+test.each(
+  everyNth(2, [
+    ['another new name', 'archive-2028'],
+    ['no new name', ''],
+  ]),
+)('the list gives a key %s after its successor exists', async (_, name) => {
   const fixture = await renamed();
   rename(fixture, name);
   expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({ data: 2, 'cut-over': 2 });
@@ -51,7 +54,7 @@ test('migrate re-encrypts nothing under a stranger that has the old name', async
   expect(filesUnderKey(fixture, NEW_KEY)).toEqual(['a.bin', 'b.bin']);
 });
 
-test('plain runs find a renamed successor, from the re-encryption to the destruction', async () => {
+soakTest('plain runs find a renamed successor, from the re-encryption to the destruction', async () => {
   const fixture = await renamed();
   await addStranger(fixture);
   const run = async (code: number, ...args: readonly string[]) =>

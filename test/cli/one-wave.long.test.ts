@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Authority, putCertificate } from '../support/migration/certified-keys.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 async function withWaves(): Promise<MigrationFixture> {
   const fixture = new MigrationFixture();
@@ -21,7 +22,7 @@ async function screenOf(fixture: MigrationFixture, ...args: readonly string[]): 
   return stderr + stdout;
 }
 
-test('a wave asks nothing about the keys of another one, and counts the unlisted objects once', async () => {
+soakTest('a wave asks nothing about the keys of another one, and counts the unlisted objects once', async () => {
   const fixture = await withWaves();
   await fixture.migrate(4, '--wave', '2');
   for (const last of ['--dry-run', '--yes'])
@@ -34,7 +35,7 @@ test('a wave asks nothing about the keys of another one, and counts the unlisted
   ]);
 });
 
-test('no wave mentions an object that is left behind', async () => {
+soakTest('no wave mentions an object that is left behind', async () => {
   const fixture = await withWaves();
   fixture.write('leave.csv', 'label,by,reason\nold-root,Anna,expired\nstray-0001,Anna,never used\n');
   fixture.describe('keys: keys.csv\nleave: leave.csv\ninputs: { wrapping_bits: 2048 }');

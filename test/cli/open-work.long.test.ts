@@ -7,6 +7,7 @@ import { runCli } from '../support/cli/cli-in-process.ts';
 import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const DAY_MS = 86_400_000;
 const STATED = 'inputs: { elsewhere: "nothing, says Anna" }';
@@ -42,7 +43,7 @@ test('a block that nobody has filled in does not count, and lets no key go', asy
   }
 });
 
-test('the plan of a pilot names what its own keys will ask for, and its file keeps that', async () => {
+soakTest('the plan of a pilot names what its own keys will ask for, and its file keeps that', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pilot-', 1);
   await fixture.fill('fixed-', 1, { isExportable: false });
@@ -69,7 +70,7 @@ test('a statement that is missing after a plan file needs no new plan', async ()
   expect(await screenOf(fixture, 'check')).toMatch(/^source can go: [\s\S]*Next: keyferry retire --step 1/);
 });
 
-test('--items lists the keys in a dry run, and before the question', async () => {
+soakTest('--items lists the keys in a dry run, and before the question', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('payments-', 2);
   expect(await screenOf(fixture, 'migrate', '--dry-run', '--items')).toBe(await screenOf(fixture, 'plan', '--items'));
@@ -77,7 +78,7 @@ test('--items lists the keys in a dry run, and before the question', async () =>
   expect(stdout).toMatch(/payments-0002 .* will move\n[\s\S]*Go ahead\?/);
 });
 
-test('all screens name the waiting time of an edited playbook, and tell step 1 from step 2', async () => {
+soakTest('all screens name the waiting time of an edited playbook, and tell step 1 from step 2', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('payments-', 1);
   await fixture.migrate(0);
@@ -96,7 +97,7 @@ test('all screens name the waiting time of an edited playbook, and tell step 1 f
   expect(await screenOf(fixture, 'overview')).not.toContain(usual);
 });
 
-test('a pair that only decrypts gets step 1 for its public key, and then step 2', async () => {
+soakTest('a pair that only decrypts gets step 1 for its public key, and then step 2', async () => {
   const fixture = new MigrationFixture();
   const change = (half: string, name: string, value: boolean): string =>
     `  - { do: source.set-attribute, with: { key: "\${{ steps.pair.${half}_key }}", name: ${name}, from: ${!value}, value: ${value} } }\n`;
@@ -155,7 +156,7 @@ test('--cut-over asks on a terminal before it records its statement, and asks no
   expect(await onScreen('y')).toMatchObject({ code: 0, stdout: expect.stringContaining('Recorded:') });
 });
 
-test('migrate has no work for a key in KMS that has been retired since', async () => {
+soakTest('migrate has no work for a key in KMS that has been retired since', async () => {
   const fixture = new MigrationFixture(TO_KMS.replaceAll('yubihsm', 'pkcs11'));
   await fixture.fill('sign-', 1, { type: 'ec-p256' });
   await fixture.fill('disk-', 1);
@@ -167,7 +168,7 @@ test('migrate has no work for a key in KMS that has been retired since', async (
   }
 });
 
-test('a file beside the migration does not block the key whose CSR will get its name', async () => {
+soakTest('a file beside the migration does not block the key whose CSR will get its name', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('sign-', 1, { type: 'ec-p256', isExportable: false });
   fixture.write('sign-0001.csr', 'the request of the old key');

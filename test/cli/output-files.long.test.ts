@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const withKeys = preparedOnce(async () => {
   const fixture = new MigrationFixture();
@@ -18,7 +19,7 @@ const has = ({ dir }: MigrationFixture, name: string): boolean => existsSync(joi
 /** Without a destination, a survey makes no plan, and is quick. */
 const SURVEY = ['survey', 'source', '--out'];
 
-test('survey and report take HTML and JSON from the extension, unless an option names the format', async () => {
+soakTest('survey and report take HTML and JSON from the extension, unless an option names the format', async () => {
   const fixture = await withKeys();
   await fixture.migrate(0);
   for (const command of [SURVEY, ['report', '--out'], ['report', '--all', '--out']]) {
@@ -61,7 +62,7 @@ test.each([
   expect(has(fixture, name)).toBe(false);
 });
 
-test('the survey says how to write the list of keys, which is sorted and ready for waves', async () => {
+soakTest('the survey says how to write the list of keys, which is sorted and ready for waves', async () => {
   const fixture = await withKeys();
   expect((await fixture.keyferry('survey')).stdout).toContain('keyferry survey source --to target --out keys.csv');
   expect((await fixture.keyferry(...SURVEY, 'keys.csv')).stderr).toContain('under "keys" in migration.yaml');

@@ -7,7 +7,7 @@ import { claimDevices } from '../../src/records/journal/device-claims.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { keyferry, type Said } from '../support/cli/cli-in-process.ts';
 import { fixtureAt, openDevices } from '../support/engine/engine-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const ROUTES = {
@@ -139,7 +139,7 @@ test('a resume is refused while another run moves keys to its device, and goes o
   expect(await operator.labels('cluster')).toHaveLength(COUNT);
 });
 
-test('a run names the wrapping keys that a stopped run from another state directory has left', async () => {
+soakTest('a run names the wrapping keys that a stopped run from another state directory has left', async () => {
   const operator = await anOperator();
   const stopped = await operator.keyferry('one', runOf(MAIN), (text) =>
     text.replace('state: cluster', 'state: cluster, faults: [{ call: C_UnwrapKey, kind: gone, nth: 4 }]'),
@@ -186,7 +186,7 @@ test.each(everyNth(2, ['home', 'another home']))(
   },
 );
 
-test('two runs from one state directory to two devices both move the keys', async () => {
+soakTest('two runs from one state directory to two devices both move the keys', async () => {
   const operator = await anOperator();
   const runs = await Promise.all([
     operator.keyferry('home', runOf(MAIN)),

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const OLD_ID = '9a'.repeat(20);
 const STATED = `inputs: { elsewhere: "nothing, says Anna Berg", subject: CN=zone }\n${trusting('zone')}`;
@@ -56,19 +57,23 @@ const dueIn = ({ openWork = [] }: Partial<MigrationDocument>): string[] =>
 
 const REPLACE = ['replace-signing-keys', '-i', 'prefix=', '-i', 'subject=CN=zone', '-i', 'folder=.'];
 
-test('a successor gets another id than a hash, which the plan and the mapping show, and every state directory finds', async () => {
-  const fixture = await withZone();
-  const { stdout: plan } = await fixture.keyferry('migrate', '--dry-run', '--items');
-  await fixture.migrate(0);
-  const [id = '', ...others] = await idsOn(fixture);
-  expect([id === OLD_ID, id.length, others]).toEqual([false, 40, []]);
-  expect(plan).toContain(`zone   id ${id}`);
-  expect(plan).toContain('needs its own rollover');
-  expect((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout).toContain(id);
-  expect(await reasonOf(fixture, '--home', 'other')).toContain('the name of its successor is taken');
-  await fixture.retire(0, 1);
-  expect(await idsOn(fixture)).toEqual([id]);
-});
+// CI has this protection in "a successor under the old id stays the only one".
+soakTest(
+  'a successor gets another id than a hash, which the plan and the mapping show, and every state directory finds',
+  async () => {
+    const fixture = await withZone();
+    const { stdout: plan } = await fixture.keyferry('migrate', '--dry-run', '--items');
+    await fixture.migrate(0);
+    const [id = '', ...others] = await idsOn(fixture);
+    expect([id === OLD_ID, id.length, others]).toEqual([false, 40, []]);
+    expect(plan).toContain(`zone   id ${id}`);
+    expect(plan).toContain('needs its own rollover');
+    expect((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout).toContain(id);
+    expect(await reasonOf(fixture, '--home', 'other')).toContain('the name of its successor is taken');
+    await fixture.retire(0, 1);
+    expect(await idsOn(fixture)).toEqual([id]);
+  },
+);
 
 test('a successor under the old id stays the only one', async () => {
   const fixture = await withZone();
@@ -205,7 +210,8 @@ test('a run that waited for signatures generates nothing if the list names a suc
   expect(await idsOn(fixture)).toEqual([]);
 });
 
-test('AWS KMS gets no generated key in the place of a named one', async () => {
+// CI has this protection in "migrate waits for a named successor, generates nothing, and adopts it when it exists".
+soakTest('AWS KMS gets no generated key in the place of a named one', async () => {
   const settings = Object.entries({ region: 'eu-west-1', quotas: NO_QUOTAS, ...SETTLED_AT_ONCE })
     .map(([name, value]) => `, ${name}: ${JSON.stringify(value)}`)
     .join('');

@@ -9,6 +9,7 @@ import { editFile, encryptFile, HEADING, MANIFEST, readFile } from '../support/f
 import { withKeyPairs } from '../support/kms/key-pairs.ts';
 import { MigrationFixture, preparedOnce, simulated, trusting } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const LIST = `label,wave,Owner
 pay-0001,pilot,Payments
@@ -89,55 +90,59 @@ async function expectOnlyOwnKeys(fixture: MigrationFixture): Promise<void> {
     }
 }
 
-test('no output for one team names a key or a file of another one, from the pilot to the evidence', async () => {
-  const fixture = await afterPilot();
-  await expectOnlyOwnKeys(fixture);
+soakTest(
+  'no output for one team names a key or a file of another one, from the pilot to the evidence',
+  async () => {
+    const fixture = await afterPilot();
+    await expectOnlyOwnKeys(fixture);
 
-  fixture.certify();
-  const statement = 'elsewhere: "no data needs web-0001, pay-0001 or any other key, says Anna"';
-  fixture.describe(`${MIGRATION}\ninputs: { ${INPUTS}, ${statement} }\n${trusting('tls-0001')}`);
-  await fixture.migrate(0, '--allow-plaintext', '--cut-over');
-  await fixture.retire(0, 1);
-  await fixture.retire(0, 2);
-  expect(await pageOf(fixture, '--owner', 'Web team')).toMatch(
-    /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Decisions trust-statement: [^.]*Retirement Switched off \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
-  );
-  await fixture.retire(4, 3, '--skip-wait');
-  await fixture.sign();
-  await fixture.retire(0, 3, '--skip-wait');
-  await expectOnlyOwnKeys(fixture);
-  const page = await pageOf(fixture, '--owner', 'Payments');
-  expect(page).toContain('What your team must do or answer Nothing');
-  expect(page).toContain('ledger-0001 aes-256 · wave pilot replaced, old key destroyed');
-  expect(page.match(/Destroyed \(step 3 of 3\)/g)).toHaveLength(4);
+    fixture.certify();
+    const statement = 'elsewhere: "no data needs web-0001, pay-0001 or any other key, says Anna"';
+    fixture.describe(`${MIGRATION}\ninputs: { ${INPUTS}, ${statement} }\n${trusting('tls-0001')}`);
+    await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+    await fixture.retire(0, 1);
+    await fixture.retire(0, 2);
+    expect(await pageOf(fixture, '--owner', 'Web team')).toMatch(
+      /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Decisions trust-statement: [^.]*Retirement Switched off \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
+    );
+    await fixture.retire(4, 3, '--skip-wait');
+    await fixture.sign();
+    await fixture.retire(0, 3, '--skip-wait');
+    await expectOnlyOwnKeys(fixture);
+    const page = await pageOf(fixture, '--owner', 'Payments');
+    expect(page).toContain('What your team must do or answer Nothing');
+    expect(page).toContain('ledger-0001 aes-256 · wave pilot replaced, old key destroyed');
+    expect(page.match(/Destroyed \(step 3 of 3\)/g)).toHaveLength(4);
 
-  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
-  const csv = readFile(fixture, 'evidence/keys.csv').toString();
-  expect(csv).toBe((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout);
-  const [heading = [], ...rows] = csv
-    .replace(/"[^"]*"/g, '')
-    .trimEnd()
-    .split('\r\n')
-    .map((line) => line.split(','));
-  const cells = rows.map((row) => [row[2], ...['wave', 'owner'].map((name) => row[heading.indexOf(name)])].join(' '));
-  expect(new Set(cells)).toEqual(
-    new Set([
-      ...LIST.trimEnd()
-        .split('\n')
-        .slice(1)
-        .map((row) => row.replaceAll(',', ' ')),
-      'bookings.bin pilot Payments',
-      'sessions.bin pilot Web team',
-      expect.stringMatching(/^tls-0001.*\.pem pilot Web team$/),
-    ]),
-  );
-  const evidence = readFile(fixture, 'evidence/report.html').toString();
-  expect(evidence).toMatch(/<h1>Migration leave, from source to target: 7 of 8 keys/);
-  expect(textOf(evidence)).toMatch(/For the 1 object still there, that rests on 1 statement\./);
-  expect(textOf(evidence)).toMatch(/has destroyed 7 keys\. That destruction rests on 4 compared keys/);
-  expect(textOf(evidence)).toContain('7 keys to be destroyed, waves pilot, main');
-  expect(textOf(evidence)).toContain('1 of 1 new certificate is stored on the target.');
-}, 180_000);
+    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    const csv = readFile(fixture, 'evidence/keys.csv').toString();
+    expect(csv).toBe((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout);
+    const [heading = [], ...rows] = csv
+      .replace(/"[^"]*"/g, '')
+      .trimEnd()
+      .split('\r\n')
+      .map((line) => line.split(','));
+    const cells = rows.map((row) => [row[2], ...['wave', 'owner'].map((name) => row[heading.indexOf(name)])].join(' '));
+    expect(new Set(cells)).toEqual(
+      new Set([
+        ...LIST.trimEnd()
+          .split('\n')
+          .slice(1)
+          .map((row) => row.replaceAll(',', ' ')),
+        'bookings.bin pilot Payments',
+        'sessions.bin pilot Web team',
+        expect.stringMatching(/^tls-0001.*\.pem pilot Web team$/),
+      ]),
+    );
+    const evidence = readFile(fixture, 'evidence/report.html').toString();
+    expect(evidence).toMatch(/<h1>Migration leave, from source to target: 7 of 8 keys/);
+    expect(textOf(evidence)).toMatch(/For the 1 object still there, that rests on 1 statement\./);
+    expect(textOf(evidence)).toMatch(/has destroyed 7 keys\. That destruction rests on 4 compared keys/);
+    expect(textOf(evidence)).toContain('7 keys to be destroyed, waves pilot, main');
+    expect(textOf(evidence)).toContain('1 of 1 new certificate is stored on the target.');
+  },
+  180_000,
+);
 
 describe('the page of an owner', () => {
   test('begins with the tasks of the team and their steps, and has the names, files and retirement', async () => {
@@ -153,7 +158,7 @@ describe('the page of an owner', () => {
     expect(page).toContain('source cannot go yet.');
   });
 
-  test('has every key, however many there are, and keeps the text of users as text', async () => {
+  soakTest('has every key, however many there are, and keeps the text of users as text', async () => {
     const fixture = new MigrationFixture();
     await fixture.fill('card-', 230);
     const labels = await fixture.labels('source');
@@ -169,7 +174,7 @@ describe('the page of an owner', () => {
     expect(await outputOf(fixture, 'report', '--owner', owner)).toContain(`,'${owner},\r\n`);
   });
 
-  test('says what a key has lost, also after people have accepted that and the old key is destroyed', async () => {
+  soakTest('says what a key has lost, also after people have accepted that and the old key is destroyed', async () => {
     const fixture = await withKeyPairs([{ label: 'mail', type: 'rsa', uses: ['sign', 'decrypt'] }]);
     fixture.write('keys.csv', 'label,owner,kms-usage\nmail,Mail,SIGN_VERIFY\n');
     const lines = 'keys: keys.csv\nescrow: spare\ninputs: { elsewhere: "no other data, says Anna"';
@@ -192,24 +197,27 @@ describe('the page of an owner', () => {
   });
 });
 
-test('the page of the whole migration names an accepted loss of a key that has moved between two tokens', async () => {
-  const fixture = await withKeyPairs(
-    [{ label: 'seal', type: 'rsa', uses: ['sign', 'decrypt'] }],
-    simulated('target', 'pkcs11'),
-  );
-  const inputs = 'wrapping_bits: 2048, elsewhere: "no other data, says Anna", allow_lost: decrypt';
-  fixture.describe(`inputs: { ${inputs} }`);
-  await fixture.migrate(0);
-  expect(await pageOf(fixture, '--all')).toContain('seal yes Old');
-  switchOffInHsm(join(fixture.dir, 'simulated/target'), 'seal');
-  await fixture.retire(0, 1);
-  expect(await pageOf(fixture, '--all')).toContain('seal yes, but it has lost: decrypt Old');
-  await fixture.retire(0, 2);
-  await fixture.retire(4, 3, '--skip-wait');
-  await fixture.sign();
-  await fixture.retire(0, 3, '--skip-wait');
-  expect(await pageOf(fixture, '--all')).toContain('seal yes, but it has lost: decrypt Old');
-});
+soakTest(
+  'the page of the whole migration names an accepted loss of a key that has moved between two tokens',
+  async () => {
+    const fixture = await withKeyPairs(
+      [{ label: 'seal', type: 'rsa', uses: ['sign', 'decrypt'] }],
+      simulated('target', 'pkcs11'),
+    );
+    const inputs = 'wrapping_bits: 2048, elsewhere: "no other data, says Anna", allow_lost: decrypt';
+    fixture.describe(`inputs: { ${inputs} }`);
+    await fixture.migrate(0);
+    expect(await pageOf(fixture, '--all')).toContain('seal yes Old');
+    switchOffInHsm(join(fixture.dir, 'simulated/target'), 'seal');
+    await fixture.retire(0, 1);
+    expect(await pageOf(fixture, '--all')).toContain('seal yes, but it has lost: decrypt Old');
+    await fixture.retire(0, 2);
+    await fixture.retire(4, 3, '--skip-wait');
+    await fixture.sign();
+    await fixture.retire(0, 3, '--skip-wait');
+    expect(await pageOf(fixture, '--all')).toContain('seal yes, but it has lost: decrypt Old');
+  },
+);
 
 describe('a filter', () => {
   test('selects by owner, by wave, by both, and the objects without either', async () => {
@@ -226,7 +234,7 @@ describe('a filter', () => {
     expect(empty).toMatch(/0 of 8 objects\.\nNo run or check has seen such an object\./);
   });
 
-  test('follows the present list, and the recorded row of a key that the list no longer names', async () => {
+  soakTest('follows the present list, and the recorded row of a key that the list no longer names', async () => {
     const fixture = await afterPilot();
     editFile(fixture, 'keys.csv', 'pay-0001,pilot,Payments', 'pay-0001,pilot,Web team');
     editFile(fixture, 'keys.csv', /ledger-0001.*\n/, '');
@@ -238,7 +246,7 @@ describe('a filter', () => {
     );
   });
 
-  test('gives a renamed key to the team of its row, under the former and under the new name', async () => {
+  soakTest('gives a renamed key to the team of its row, under the former and under the new name', async () => {
     const fixture = await afterPilot();
     await inHsm(join(fixture.dir, 'simulated/source'), async ({ module, session }) => {
       for (const key of await module.findObjects(session, template({ LABEL: 'web-0001' })))
@@ -287,7 +295,7 @@ describe('a filter', () => {
     expect(await refusalOf('report', '--owner', 'Payments')).toMatch(/^2 Error: \S*keys\.csv cannot be read/);
   });
 
-  test('works in the library', async () => {
+  soakTest('works in the library', async () => {
     const fixture = await afterPilot();
     const session = await openSession({
       devices: join(fixture.dir, 'devices.yaml'),
@@ -309,75 +317,83 @@ describe('a filter', () => {
   });
 });
 
-test('the page of a plan keeps other waves apart from what stays behind, and the evidence names its wave', async () => {
-  const fixture = await afterPilot();
-  await fixture.fill('late-', 1);
-  fixture.write('keys.csv', `${LIST}late-0001,last,Payments\n`);
-  fixture.describe(`${MIGRATION}\napproval: { quorum: 2 }\ninputs: { ${INPUTS} }`);
-  await fixture.keyferry('migrate', '--wave', 'main', '--out', 'main.plan');
-  const page = textOf(await outputOf(fixture, 'plan', 'show', 'main.plan', '--format', 'html'));
-  expect(page).toMatch(/\d will go with another wave 1 will stay behind/);
-  expect(page).toMatch(/What stays behind on source 1 object \(junk-0001\): [^:]*: a test key\. Signatures/);
-  await fixture.sign('main.plan');
-  await fixture.keyferry('migrate', 'main.plan', '--yes');
-  expect(await pageOf(fixture, '--all')).toMatch(/It is for wave main\..*The plan for wave main 1 key/);
-});
+soakTest(
+  'the page of a plan keeps other waves apart from what stays behind, and the evidence names its wave',
+  async () => {
+    const fixture = await afterPilot();
+    await fixture.fill('late-', 1);
+    fixture.write('keys.csv', `${LIST}late-0001,last,Payments\n`);
+    fixture.describe(`${MIGRATION}\napproval: { quorum: 2 }\ninputs: { ${INPUTS} }`);
+    await fixture.keyferry('migrate', '--wave', 'main', '--out', 'main.plan');
+    const page = textOf(await outputOf(fixture, 'plan', 'show', 'main.plan', '--format', 'html'));
+    expect(page).toMatch(/\d will go with another wave 1 will stay behind/);
+    expect(page).toMatch(/What stays behind on source 1 object \(junk-0001\): [^:]*: a test key\. Signatures/);
+    await fixture.sign('main.plan');
+    await fixture.keyferry('migrate', 'main.plan', '--yes');
+    expect(await pageOf(fixture, '--all')).toMatch(/It is for wave main\..*The plan for wave main 1 key/);
+  },
+);
 
-test('each decision stands beside its keys, and a destruction without a copy names who has decided it', async () => {
-  const fixture = new MigrationFixture();
-  for (const prefix of ['pay-', 'web-', 'junk-']) await fixture.fill(prefix, 1);
-  fixture.write('keys.csv', 'label,owner\npay-0001,Payments\njunk-0001,Payments\nweb-0001,Web\n');
-  const destroy = '{ keys: [junk-0001], disposition: destroy, decided-by: Security, decision-reason: a test key }';
-  const entries = [destroy, '{ owner: Web, elsewhere: "only sessions, says Bert" }'];
-  const start = 'keys: keys.csv\ninputs: { wrapping_bits: 2048 }\ndecisions:';
-  fixture.describe(`${start} [${entries.join(', ')}]`);
-  await fixture.migrate(4);
-  const asking = await outputOf(fixture, 'overview', '--owner', 'Payments');
-  expect(asking).toContain('junk-0001');
-  expect(asking).not.toMatch(/Web|says Bert/);
+soakTest(
+  'each decision stands beside its keys, and a destruction without a copy names who has decided it',
+  async () => {
+    const fixture = new MigrationFixture();
+    for (const prefix of ['pay-', 'web-', 'junk-']) await fixture.fill(prefix, 1);
+    fixture.write('keys.csv', 'label,owner\npay-0001,Payments\njunk-0001,Payments\nweb-0001,Web\n');
+    const destroy = '{ keys: [junk-0001], disposition: destroy, decided-by: Security, decision-reason: a test key }';
+    const entries = [destroy, '{ owner: Web, elsewhere: "only sessions, says Bert" }'];
+    const start = 'keys: keys.csv\ninputs: { wrapping_bits: 2048 }\ndecisions:';
+    fixture.describe(`${start} [${entries.join(', ')}]`);
+    await fixture.migrate(4);
+    const asking = await outputOf(fixture, 'overview', '--owner', 'Payments');
+    expect(asking).toContain('junk-0001');
+    expect(asking).not.toMatch(/Web|says Bert/);
 
-  entries.push('{ owner: Payments, elsewhere: "nothing, unlike web-0001, says Anna" }');
-  fixture.describe(`${start}\n${entries.map((entry) => `  - ${entry}\n`).join('')}`);
-  await fixture.migrate(0);
-  const decided = 'destroy, decided by Security: a test key';
-  expect(await outputOf(fixture, 'check', '--explain', 'junk-0001')).toMatch(
-    new RegExp(`Decision in \\S*migration.yaml:\\d+: ${decided}`),
-  );
-  expect(await fixture.json(0, 'check', '--explain', 'pay-0001', '--owner', 'Payments')).toMatchObject({
-    explained: [{ decisions: [{ kind: 'elsewhere', value: 'nothing, unlike …, says Anna' }] }],
-  });
-  const expectDecisions = async (): Promise<void> => {
-    const page = await pageOf(fixture, '--owner', 'Payments');
-    expect(page).toMatch(new RegExp(`junk-0001 aes-256 .* Old \\S+ Decisions ${decided} elsewhere: nothing, unlike …`));
-    expect(page).not.toMatch(/web-0001|says Bert|failed or missing/);
-  };
-  await expectDecisions();
+    entries.push('{ owner: Payments, elsewhere: "nothing, unlike web-0001, says Anna" }');
+    fixture.describe(`${start}\n${entries.map((entry) => `  - ${entry}\n`).join('')}`);
+    await fixture.migrate(0);
+    const decided = 'destroy, decided by Security: a test key';
+    expect(await outputOf(fixture, 'check', '--explain', 'junk-0001')).toMatch(
+      new RegExp(`Decision in \\S*migration.yaml:\\d+: ${decided}`),
+    );
+    expect(await fixture.json(0, 'check', '--explain', 'pay-0001', '--owner', 'Payments')).toMatchObject({
+      explained: [{ decisions: [{ kind: 'elsewhere', value: 'nothing, unlike …, says Anna' }] }],
+    });
+    const expectDecisions = async (): Promise<void> => {
+      const page = await pageOf(fixture, '--owner', 'Payments');
+      expect(page).toMatch(
+        new RegExp(`junk-0001 aes-256 .* Old \\S+ Decisions ${decided} elsewhere: nothing, unlike …`),
+      );
+      expect(page).not.toMatch(/web-0001|says Bert|failed or missing/);
+    };
+    await expectDecisions();
 
-  await fixture.retire(0, 1);
-  await fixture.retire(0, 2);
-  await fixture.retire(4, 3, '--skip-wait');
-  await fixture.sign();
-  await fixture.retire(0, 3, '--skip-wait');
-  fixture.describe('keys: keys.csv');
-  await expectDecisions();
-  expect(await outputOf(fixture, 'report', '--owner', 'Payments', '--json')).not.toContain('web-0001');
-  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
-  const evidence = textOf(readFile(fixture, 'evidence/report.html').toString());
-  expect(evidence).toContain('2 of 3 keys are on the target, and 3 old keys are destroyed.');
-  expect(evidence).toContain('The destruction of 1 key without a copy was decided by Security.');
-  expect(evidence).toContain(
-    `${decided} 1 junk-0001 elsewhere: nothing, unlike web-0001, says Anna 2 junk-0001, pay-0001`,
-  );
-  expect(evidence).toContain(`1 key: destroyed (${decided})`);
-  expect(readFile(fixture, 'evidence/keys.csv').toString()).toMatch(new RegExp(`junk-0001,.*,Payments,"${decided};`));
-  const { items } = JSON.parse(readFile(fixture, 'evidence/overview.json').toString());
-  expect(items.find(({ label }: { label: string }) => label === 'junk-0001').decisions).toContainEqual({
-    kind: 'disposition',
-    value: 'destroy',
-    by: 'Security',
-    reason: 'a test key',
-  });
-});
+    await fixture.retire(0, 1);
+    await fixture.retire(0, 2);
+    await fixture.retire(4, 3, '--skip-wait');
+    await fixture.sign();
+    await fixture.retire(0, 3, '--skip-wait');
+    fixture.describe('keys: keys.csv');
+    await expectDecisions();
+    expect(await outputOf(fixture, 'report', '--owner', 'Payments', '--json')).not.toContain('web-0001');
+    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    const evidence = textOf(readFile(fixture, 'evidence/report.html').toString());
+    expect(evidence).toContain('2 of 3 keys are on the target, and 3 old keys are destroyed.');
+    expect(evidence).toContain('The destruction of 1 key without a copy was decided by Security.');
+    expect(evidence).toContain(
+      `${decided} 1 junk-0001 elsewhere: nothing, unlike web-0001, says Anna 2 junk-0001, pay-0001`,
+    );
+    expect(evidence).toContain(`1 key: destroyed (${decided})`);
+    expect(readFile(fixture, 'evidence/keys.csv').toString()).toMatch(new RegExp(`junk-0001,.*,Payments,"${decided};`));
+    const { items } = JSON.parse(readFile(fixture, 'evidence/overview.json').toString());
+    expect(items.find(({ label }: { label: string }) => label === 'junk-0001').decisions).toContainEqual({
+      kind: 'disposition',
+      value: 'destroy',
+      by: 'Security',
+      reason: 'a test key',
+    });
+  },
+);
 
 test('the picture of a playbook says that it deletes only temporary keys', async () => {
   const fixture = new MigrationFixture();

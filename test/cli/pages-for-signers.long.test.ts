@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 /** Returns the words of a page, without its style sheet and its script. */
 const textOf = (page: string): string =>
@@ -14,7 +15,7 @@ const textOf = (page: string): string =>
 const wholePage = async (fixture: MigrationFixture): Promise<string> =>
   textOf((await fixture.keyferry('overview', '--format', 'html')).stdout);
 
-test('the plan and the evidence of a signed migration with waves and a replaced key', async () => {
+soakTest('the plan and the evidence of a signed migration with waves and a replaced key', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pay-', 2);
   await fixture.fill('data-', 1, { isExportable: false });

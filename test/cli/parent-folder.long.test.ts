@@ -6,6 +6,7 @@ import { openSession } from '../../src/index.ts';
 import { commandsIn } from '../support/cli/folder-commands.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { signFile } from '../support/migration/sign-file.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const named = (job: string): string[] => ['-m', `${job}/migration.yaml`];
@@ -47,7 +48,7 @@ test('every command about runs finds them, and no second state directory arises'
   expect(readdirSync(dir).sort()).toEqual(['evidence', 'job', 'keys.csv']);
 });
 
-test('each suggested command names the migration once, and works as printed', async () => {
+soakTest('each suggested command names the migration once, and works as printed', async () => {
   const { migrate, exitsWith, run } = await parentOf('job');
   await migrate('job');
   for (const command of ['migrate', 'check', 'survey', 'status', 'overview', 'retire']) {
@@ -70,7 +71,7 @@ test('a mistyped migration or its folder is refused, and nothing is written', as
   expect(readdirSync(dir)).toEqual(['job']);
 });
 
-test('approvers sign, and resume finds the unfinished run, although another job has a later one', async () => {
+soakTest('approvers sign, and resume finds the unfinished run, although another job has a later one', async () => {
   const { dir, migrate, exitsWith, json, runOf } = await parentOf('one', 'two');
   const one = named('one');
   await migrate('one');
@@ -89,7 +90,7 @@ test('approvers sign, and resume finds the unfinished run, although another job 
   expect([await runOf(...one), await runOf(...named('two'))]).toEqual([waiting, later]);
 });
 
-test('the signatures of a plan go to the job that has made it', async () => {
+soakTest('the signatures of a plan go to the job that has made it', async () => {
   const { dir, exitsWith, json } = await parentOf('one', 'two');
   const one = named('one');
   writeFileSync(join(dir, 'one/migration.yaml'), 'approval: { quorum: 2 }\n', { flag: 'a' });
@@ -136,7 +137,8 @@ test('beside a links file, a command that uses records must name its migration o
   expect(readdirSync(dir).sort()).toEqual(['.keyferry-links', 'job']);
 });
 
-test('a program in the same folder has the same rule and the same refusals', async () => {
+// CI has this protection in "every command about runs finds them, and no second state directory arises".
+soakTest('a program in the same folder has the same rule and the same refusals', async () => {
   const { dir } = await parentOf('job', 'other');
   const before = process.cwd();
   process.chdir(dir);

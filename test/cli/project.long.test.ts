@@ -10,6 +10,7 @@ import { startCli } from '../support/cli/built-cli.ts';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
 import { commandsIn } from '../support/cli/folder-commands.ts';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 const REPOSITORY = join(import.meta.dirname, '../..');
@@ -19,28 +20,31 @@ function inFolder({ dir }: MigrationFixture, folder: string): (...args: string[]
   return commandsIn(join(dir, folder)).run;
 }
 
-test('a subfolder has the state and the edited playbook of the migration, unless it has devices of its own', async () => {
-  const fixture = new MigrationFixture();
-  await fixture.fill('key-', 1);
-  fixture.describe(QUICK);
-  const shipped = readFileSync(join(REPOSITORY, 'playbooks/to-hsm.yaml'), 'utf8');
-  fixture.write('to-hsm.yaml', shipped.replace(/^prepare:\n(?: *#.*\n)* {2}- /m, '$&approval: { quorum: 2 }\n    '));
-  const below = inFolder(fixture, 'a/b');
-  expect((await below('run', 'to-hsm', '--yes')).stderr).toContain('lacks approvals that ../../to-hsm.yaml');
-  expect(await below('migrate', '--yes', '--json')).toMatchObject({ code: 4, json: { state: 'waiting' } });
-  expect((await below('approval-request', '--out', '..')).code).toBe(0);
-  await fixture.sign();
-  expect((await fixture.keyferry('resume')).stdout).toMatch(/Next: keyferry migrate\n$/);
-  for (const command of ['migrate', 'verify', 'check']) expect((await below(command)).code, command).toBe(0);
-  expect((await below('evidence')).stderr).toContain('create one: openssl');
-  renameSync(join(fixture.dir, 'anna.key'), join(fixture.dir, 'operator.pem'));
-  expect((await below('evidence', '--json')).json).toMatchObject({ run: null, isSigned: true });
-  expect((await below('evidence', '--out', '../one', '--json')).json.run).toEqual(expect.any(String));
-  expect([existsSync(join(fixture.dir, 'evidence')), readdirSync(join(fixture.dir, 'a/b'))]).toEqual([true, []]);
+soakTest(
+  'a subfolder has the state and the edited playbook of the migration, unless it has devices of its own',
+  async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('key-', 1);
+    fixture.describe(QUICK);
+    const shipped = readFileSync(join(REPOSITORY, 'playbooks/to-hsm.yaml'), 'utf8');
+    fixture.write('to-hsm.yaml', shipped.replace(/^prepare:\n(?: *#.*\n)* {2}- /m, '$&approval: { quorum: 2 }\n    '));
+    const below = inFolder(fixture, 'a/b');
+    expect((await below('run', 'to-hsm', '--yes')).stderr).toContain('lacks approvals that ../../to-hsm.yaml');
+    expect(await below('migrate', '--yes', '--json')).toMatchObject({ code: 4, json: { state: 'waiting' } });
+    expect((await below('approval-request', '--out', '..')).code).toBe(0);
+    await fixture.sign();
+    expect((await fixture.keyferry('resume')).stdout).toMatch(/Next: keyferry migrate\n$/);
+    for (const command of ['migrate', 'verify', 'check']) expect((await below(command)).code, command).toBe(0);
+    expect((await below('evidence')).stderr).toContain('create one: openssl');
+    renameSync(join(fixture.dir, 'anna.key'), join(fixture.dir, 'operator.pem'));
+    expect((await below('evidence', '--json')).json).toMatchObject({ run: null, isSigned: true });
+    expect((await below('evidence', '--out', '../one', '--json')).json.run).toEqual(expect.any(String));
+    expect([existsSync(join(fixture.dir, 'evidence')), readdirSync(join(fixture.dir, 'a/b'))]).toEqual([true, []]);
 
-  fixture.write('a/devices.yaml', `devices:\n${simulated('source', 'pkcs11')}`);
-  expect((await below('migrate', '--yes')).stderr).toContain('There is no migration.yaml');
-});
+    fixture.write('a/devices.yaml', `devices:\n${simulated('source', 'pkcs11')}`);
+    expect((await below('migrate', '--yes')).stderr).toContain('There is no migration.yaml');
+  },
+);
 
 test('a plan file is named while it has work, and the rest needs a new plan', async () => {
   const fixture = new MigrationFixture();
@@ -63,22 +67,25 @@ test('a plan file is named while it has work, and the rest needs a new plan', as
   expect(await screen('--cut-over')).toMatch(/\n {2}Next: keyferry migrate --wave 2 --out 2.plan\n$/);
 });
 
-test('Next names the file of a migration that has another name, and goes by the uses that the keys have', async () => {
-  const fixture = new MigrationFixture();
-  await fixture.fill('key-', 1);
-  fixture.describe(QUICK);
-  renameSync(join(fixture.dir, 'migration.yaml'), join(fixture.dir, 'job.yaml'));
-  const next = 'keyferry retire --step 1 -m job.yaml';
-  expect((await fixture.keyferry('migrate', '--yes', '-m', 'job.yaml')).stdout).toContain(`Next: ${next}\n`);
-  const { runs } = await fixture.retire(0, 1, '-m', 'job.yaml');
-  expect(await fixture.json(0, 'overview')).toMatchObject({ next: next.replace('1', '2') });
-  await fixture.json(0, 'rollback', String(runs[0]?.run), '--yes');
-  expect(await fixture.json(0, 'overview')).toMatchObject({ next });
-  // Another state directory knows no run that has switched off these uses.
-  await fixture.retire(0, 1, '-m', 'job.yaml');
-  rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
-  expect((await fixture.keyferry('check', '-m', 'job.yaml')).stdout).toContain('Next: keyferry retire --step 2');
-});
+soakTest(
+  'Next names the file of a migration that has another name, and goes by the uses that the keys have',
+  async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('key-', 1);
+    fixture.describe(QUICK);
+    renameSync(join(fixture.dir, 'migration.yaml'), join(fixture.dir, 'job.yaml'));
+    const next = 'keyferry retire --step 1 -m job.yaml';
+    expect((await fixture.keyferry('migrate', '--yes', '-m', 'job.yaml')).stdout).toContain(`Next: ${next}\n`);
+    const { runs } = await fixture.retire(0, 1, '-m', 'job.yaml');
+    expect(await fixture.json(0, 'overview')).toMatchObject({ next: next.replace('1', '2') });
+    await fixture.json(0, 'rollback', String(runs[0]?.run), '--yes');
+    expect(await fixture.json(0, 'overview')).toMatchObject({ next });
+    // Another state directory knows no run that has switched off these uses.
+    await fixture.retire(0, 1, '-m', 'job.yaml');
+    rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
+    expect((await fixture.keyferry('check', '-m', 'job.yaml')).stdout).toContain('Next: keyferry retire --step 2');
+  },
+);
 
 test('a rehearsal has the lists and sample files, and no path leads back to the real ones', async () => {
   const fixture = new MigrationFixture();
@@ -122,7 +129,7 @@ test('a rehearsal has the lists and sample files, and no path leads back to the 
   expect([readFileSync(join(fixture.dir, 'secret.bin'), 'utf8'), await fixture.labels('target')]).toEqual(['real', []]);
 });
 
-test('an unedited copy of an earlier release does not hold back the playbook of today', async () => {
+soakTest('an unedited copy of an earlier release does not hold back the playbook of today', async () => {
   const fixture = new MigrationFixture(simulated('source', 'luna-classic') + simulated('target', 'cloudhsm'));
   await fixture.fill('payments-', 1);
   fixture.describe(QUICK);
@@ -141,7 +148,7 @@ test('the list of unedited copies is complete, because init copies no playbook',
   expect(digest).toBe('efbe6943e9900f72');
 });
 
-test('the menu of init names a YubiHSM and KMS as such, and their playbook still finds them', async () => {
+soakTest('the menu of init names a YubiHSM and KMS as such, and their playbook still finds them', async () => {
   const { dir } = new MigrationFixture();
   const { stdout } = await startCli(['init', 'job'], { cwd: dir, hasTerminal: true, answers: [['Number [1]', '5']] })
     .result;

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
 import { MigrationFixture, trusting, waits, work } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 const ALL = ['--allow-plaintext', '--cut-over'];
@@ -47,7 +48,8 @@ test('check writes the open objects as a list for leave, which counts only with 
   expect(await fixture.json(0, 'check', '--leave', 'open.csv')).toMatchObject({ counts: { 'left-behind': 3 } });
 });
 
-test('a wave has the files of its keys, and each owner speaks only for their own keys', async () => {
+// CI has this protection in "the destruction leaves a key alone for which only another owner has spoken".
+soakTest('a wave has the files of its keys, and each owner speaks only for their own keys', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('key-', 2, { isExportable: false });
   await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', '2', '--dir', 'data');
@@ -100,7 +102,7 @@ test('the destruction leaves a key alone for which only another owner has spoken
   expect(planned.waitingFor).toEqual([{ what: 'data', text: expect.stringContaining('(key-0002)') }]);
 });
 
-test('each CSR is named, and its certificate counts under any name, in PEM or DER', async () => {
+soakTest('each CSR is named, and its certificate counts under any name, in PEM or DER', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('web-', 2, { type: 'ec-p256', isExportable: false });
   const { stdout } = await fixture.keyferry('migrate', '--yes');
@@ -120,7 +122,7 @@ test('each CSR is named, and its certificate counts under any name, in PEM or DE
   expect(work(await fixture.migrate(0))).toEqual({ certificates: 1 });
 });
 
-test('the plan says what a successor means for a MAC key, and for a pair without a certificate', async () => {
+soakTest('the plan says what a successor means for a MAC key, and for a pair without a certificate', async () => {
   const fixture = new MigrationFixture();
   const steps = [
     '{ do: source.generate-key, with: { type: generic-secret, bits: 256, label: tokens, extractable: false } }',

@@ -6,6 +6,7 @@ import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { onToken } from '../support/pkcs11/application-keys.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const toFipsCluster = () =>
   new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'cloudhsm', ', fips: true'));
@@ -46,7 +47,7 @@ test('HMAC keys with a type of their own arrive as generic secrets, but only wit
   expect(await fixture.labels('target', 'key.type == "generic-secret"')).toEqual(['long', 'short']);
 });
 
-test('triple-DES keys that cannot move get AES successors', async () => {
+soakTest('triple-DES keys that cannot move get AES successors', async () => {
   const fixture = toFipsCluster();
   await createSecret(fixture, 'two-key', CKK.DES2, 16);
   await fixture.fill('fixed-', 1, { type: 'des3', isExportable: false });
@@ -61,7 +62,7 @@ test('triple-DES keys that cannot move get AES successors', async () => {
   expect(await fixture.labels('target', 'key.type == "des3"')).toEqual(['moving-0001']);
 });
 
-test('an extractable triple-DES key with a successor blocks no later migrate', async () => {
+soakTest('an extractable triple-DES key with a successor blocks no later migrate', async () => {
   const fixture = toFipsCluster();
   await fixture.fill('old-', 1, { type: 'des3' });
   const inputs = ['prefix=old-', 'type=aes-256', 'also_extractable=true'].flatMap((input) => ['-i', input]);

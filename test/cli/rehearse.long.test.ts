@@ -11,6 +11,7 @@ import { lastJson } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { aKmsService } from '../support/kms/kms-service-client.ts';
 import { type SimulatedMigration, simulatedMigration } from '../support/migration/simulated-migration.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { newYubiFixture } from '../support/yubihsm/yubihsm-route-fixture.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 60_000 });
@@ -58,7 +59,7 @@ test('leaves no folder if a device cannot be opened', async () => {
   expect(names().filter((name) => name.includes('never'))).toEqual([]);
 });
 
-test('keeps unusual labels and the approvers', async () => {
+soakTest('keeps unusual labels and the approvers', async () => {
   const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   writeFileSync(join(fixture.dir, 'alice.pem'), publicKey.export({ type: 'spki', format: 'pem' }));
   const text = [
@@ -110,7 +111,7 @@ test('copies the keys of a KMS into another account, so that no plan of the rehe
   expect(stdout).not.toContain('210987654321');
 });
 
-test('a KMS of a rehearsal accepts a key policy that names the real account', async () => {
+soakTest('a KMS of a rehearsal accepts a key policy that names the real account', async () => {
   const options = { stateDir: null, account: '123456789012' };
   const statement = { Effect: 'Allow', Principal: { AWS: 'arn:aws:iam::210987654321:root' }, Action: 'kms:*' };
   const key = { Policy: JSON.stringify({ Version: '2012-10-17', Statement: [{ ...statement, Resource: '*' }] }) };
@@ -121,7 +122,8 @@ test('a KMS of a rehearsal accepts a key policy that names the real account', as
   expect(readFileSync(join(fixture.dir, 'cloud/devices.yaml'), 'utf8')).toContain('"policy-account":"210987654321"');
 });
 
-test('copies the keys of a YubiHSM, which then have the same plan as the real ones', async () => {
+// CI has this protection in "writes a folder with the same keys and other bytes, and says first what it cannot know".
+soakTest('copies the keys of a YubiHSM, which then have the same plan as the real ones', async () => {
   const token = await newYubiFixture(async (device) => {
     const common = { label: 'payments-Zürich', extractable: true };
     await device.perform({ action: 'generate-ec-key-pair', args: { ...common, curve: 'P-256' } });
@@ -150,7 +152,7 @@ test('copies the keys of a YubiHSM, which then have the same plan as the real on
   expect(plan.map(({ action }) => action).sort()).toEqual(['block', 'move']);
 });
 
-test('repeats the same faults with the same seed', async () => {
+soakTest('repeats the same faults with the same seed', async () => {
   for (const [dir, seed] of Object.entries({ first: '5', same: '5', other: '6' }))
     expect(await keyferry('rehearse', dir, '--faults', '--seed', seed)).toMatchObject({ code: 0 });
   // The delays are as long as this computer took to read a key.

@@ -6,7 +6,7 @@ import { KMS_TARGET } from '../support/kms/hmac-keys.ts';
 import { CertificateAuthority } from '../support/migration/certificate-authority.ts';
 import { Authority, newPair, putCertificate, putPair, successorOf } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const TARGETS = {
   pkcs11: simulated('target', 'pkcs11'),
@@ -36,35 +36,38 @@ async function twoSigners(target = TARGETS.pkcs11) {
   return { fixture, authority, openssl, path, give };
 }
 
-test.each(everyNth(4, Object.entries(TARGETS)))('corrected and lost CSRs lead to "can go" on %s', async (_, target) => {
-  const { fixture, authority, openssl, path, give } = await twoSigners(target);
-  give('subject: "CN=Exampel"');
-  await fixture.migrate(4);
-  const [keys, first] = [await fixture.labels('target'), readFileSync(path('web-tool.csr'))];
+soakTest.each(everyNth(4, Object.entries(TARGETS)))(
+  'corrected and lost CSRs lead to "can go" on %s',
+  async (_, target) => {
+    const { fixture, authority, openssl, path, give } = await twoSigners(target);
+    give('subject: "CN=Exampel"');
+    await fixture.migrate(4);
+    const [keys, first] = [await fixture.labels('target'), readFileSync(path('web-tool.csr'))];
 
-  give('subject: "CN=Example", curve: P-384');
-  const corrected = await fixture.migrate(4);
-  expect(work(corrected)).toEqual({ 'replace-pairs': 1 });
-  expect(openssl.inspect(path('web-tool.csr'))).toContain('Example');
-  expect(readdirSync(path('replaced')).map((name) => readFileSync(path(`replaced/${name}`)))).toEqual([first]);
-  expect(corrected.check?.notes.join()).toMatch(/curve: P-256, but that input is P-384 now.*repeat migrate/);
+    give('subject: "CN=Example", curve: P-384');
+    const corrected = await fixture.migrate(4);
+    expect(work(corrected)).toEqual({ 'replace-pairs': 1 });
+    expect(openssl.inspect(path('web-tool.csr'))).toContain('Example');
+    expect(readdirSync(path('replaced')).map((name) => readFileSync(path(`replaced/${name}`)))).toEqual([first]);
+    expect(corrected.check?.notes.join()).toMatch(/curve: P-256, but that input is P-384 now.*repeat migrate/);
 
-  await fixture.migrate(4, '-i', 'csr_without=clientAuth, must-staple');
-  rmSync(path('web.csr'));
-  expect(work(await fixture.migrate(4))).toEqual({ 'replace-pairs': 1 });
-  expect(openssl.inspect(path('web.csr'))).toContain('Server Authentication');
-  expect(openssl.inspect(path('web.csr'))).not.toMatch(/Client Authentication|status_request/);
+    await fixture.migrate(4, '-i', 'csr_without=clientAuth, must-staple');
+    rmSync(path('web.csr'));
+    expect(work(await fixture.migrate(4))).toEqual({ 'replace-pairs': 1 });
+    expect(openssl.inspect(path('web.csr'))).toContain('Server Authentication');
+    expect(openssl.inspect(path('web.csr'))).not.toMatch(/Client Authentication|status_request/);
 
-  fixture.write(
-    'certificates/web.pem',
-    `${authority.issue('web', successorOf(fixture, 'web'), { extensions: [SERVER] })}`,
-  );
-  fixture.write('certificates/tool.pem', openssl.issue(path('web-tool.csr')));
-  expect(await fixture.labels('target')).toEqual(keys);
-  rmSync(path('web.csr'));
-  await fixture.migrate(0);
-  expect(existsSync(path('web.csr'))).toBe(false);
-});
+    fixture.write(
+      'certificates/web.pem',
+      `${authority.issue('web', successorOf(fixture, 'web'), { extensions: [SERVER] })}`,
+    );
+    fixture.write('certificates/tool.pem', openssl.issue(path('web-tool.csr')));
+    expect(await fixture.labels('target')).toEqual(keys);
+    rmSync(path('web.csr'));
+    await fixture.migrate(0);
+    expect(existsSync(path('web.csr'))).toBe(false);
+  },
+);
 
 test('a plan file writes a lost CSR, and the successor stays that of the first run', async () => {
   const { fixture, openssl, path } = await twoSigners();

@@ -8,6 +8,7 @@ import { DekFixture } from '../support/files/kek-fixture.ts';
 import { screenOf } from '../support/files/listed-data.ts';
 import { simulated, work } from '../support/migration/migration-fixture.ts';
 import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { VaultServer } from '../support/vault/vault-server.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
@@ -88,7 +89,7 @@ test('a rewrapped data key is done, and a damaged one is not', async () => {
   await fixture.json(5, 'check');
 });
 
-test('a later version can be adopted after each step that retires the recorded one', async () => {
+soakTest('a later version can be adopted after each step that retires the recorded one', async () => {
   const fixture = await rotated();
   await rewrap(fixture);
   for (const [at, step] of [raiseMinimum, trim].entries()) {
@@ -104,7 +105,7 @@ test('a later version can be adopted after each step that retires the recorded o
   }
 });
 
-test('a rotation during the waiting time needs no rollback of the retirement', async () => {
+soakTest('a rotation during the waiting time needs no rollback of the retirement', async () => {
   const fixture = await rotated();
   for (const step of [1, 2]) await fixture.retire(0, step);
   for (const step of [rewrap, raiseMinimum]) await step(fixture);
@@ -124,7 +125,7 @@ test('an adoption does not clear a data key that was trimmed away', async () => 
   expect(await opened(fixture)).toEqual(fixture.dataKeys);
 });
 
-test('a later version of a signing key can be adopted', async () => {
+soakTest('a later version of a signing key can be adopted', async () => {
   const fixture = await intoVault();
   await fixture.fill('kek-', 1, { isExportable: false, type: 'ec-p256' });
   const trust = `trust: [{ keys: [${KEK}], statement: "all verifiers have the new key, says Anna Berg" }]`;

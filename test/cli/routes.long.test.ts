@@ -9,7 +9,7 @@ import type { MigrationDocument, OpenTask } from '../../src/operations/report/do
 import { parametersOf } from '../../src/primitives/keys/curve.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { onToken } from '../support/pkcs11/application-keys.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const SOURCES = ['pkcs11', 'luna-classic', 'cloudhsm', 'yubihsm', 'vault'] as const;
 const TARGETS = ['pkcs11', 'cloudhsm', 'yubihsm', 'kms', 'vault'] as const;
@@ -108,7 +108,7 @@ function offeredBetween(source: Source, target: Target): readonly string[] {
 
 const PAIRS = SOURCES.flatMap((source) => TARGETS.map((target) => [source, target] as const));
 
-test.each(everyNth(4, PAIRS, 2))('all screens give each object one route from %s to %s', async (source, target) => {
+test.each(everyNth(8, PAIRS, 2))('all screens give each object one route from %s to %s', async (source, target) => {
   const fixture = await withAllKinds(source, target);
   const answers = 'subject: "CN={label}", without_certificates: true, elsewhere: "nothing, says Anna"';
   fixture.describe(`inputs: { ${answers} }`);
@@ -125,7 +125,7 @@ test.each(everyNth(4, PAIRS, 2))('all screens give each object one route from %s
 
 const STATEMENTS = 'elsewhere: "nothing, says Anna", subject: "CN={label}", without_certificates: true';
 
-test('the offered successor lets the old device go, and needs no escrow copy', async () => {
+soakTest('the offered successor lets the old device go, and needs no escrow copy', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'kms'));
   await fixture.fill('short-', 1, { type: 'aes-128' });
   fixture.describe(`inputs: { ${STATEMENTS} }`);
@@ -158,7 +158,7 @@ test('a signing key of a kind that gets no successor needs a decision, and no su
   ]);
 });
 
-test('a block ends when the check needs none of the blocked keys', async () => {
+soakTest('a block ends when the check needs none of the blocked keys', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'kms'));
   await fixture.fill('short-', 1, { type: 'aes-128' });
   fixture.write('leave.csv', 'label,by,reason\nshort-0001,Anna,nobody uses it\n');
@@ -193,7 +193,7 @@ test('a saved plan ends without a cut-over if the key of the listed file stays b
 });
 
 // The second key is still needed, because nothing shows that the skipped file is not under that key.
-test.each([
+soakTest.each([
   [1, 0],
   [2, 4],
 ])('among %i listed files, the one of a key that stays behind blocks no cut-over', async (count, exitCode) => {

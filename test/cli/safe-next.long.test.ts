@@ -6,6 +6,7 @@ import type { OpenWorkDocument } from '../../src/operations/report/documents.ts'
 import { newPair, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 function swapAddresses(fixture: MigrationFixture): void {
   const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
@@ -15,7 +16,7 @@ function swapAddresses(fixture: MigrationFixture): void {
   );
 }
 
-test('waves whose names give no order are listed, and the smallest comes first', async () => {
+soakTest('waves whose names give no order are listed, and the smallest comes first', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('app-', 3);
   fixture.write('keys.csv', 'label,wave\napp-0001,main\napp-0002,main\napp-0003,small\n');
@@ -24,21 +25,24 @@ test('waves whose names give no order are listed, and the smallest comes first',
   expect(stdout).toMatch(/they are: small, main\n {2}Next: keyferry migrate --wave small\n/);
 });
 
-test('a key that no route takes gets its reason, no escrow copy, and no task but the offer of a successor', async () => {
-  const fixture = new MigrationFixture(
-    simulated('source', 'yubihsm') + simulated('target', 'kms') + simulated('spare', 'yubihsm'),
-  );
-  await fixture.fill('legacy-', 1, { type: 'aes-128' });
-  fixture.describe('escrow: spare');
-  expect((await fixture.migrate(3, '--allow-plaintext')).runs).toEqual([]);
-  expect((await fixture.keyferry('check')).stdout).toContain('only AES-256');
-  const { openWork } = await fixture.json<OpenWorkDocument>(0, 'overview');
-  expect(openWork).toMatchObject([
-    { what: 'successor', objects: ['legacy-0001'], text: expect.stringContaining('only AES-256') },
-  ]);
-});
+soakTest(
+  'a key that no route takes gets its reason, no escrow copy, and no task but the offer of a successor',
+  async () => {
+    const fixture = new MigrationFixture(
+      simulated('source', 'yubihsm') + simulated('target', 'kms') + simulated('spare', 'yubihsm'),
+    );
+    await fixture.fill('legacy-', 1, { type: 'aes-128' });
+    fixture.describe('escrow: spare');
+    expect((await fixture.migrate(3, '--allow-plaintext')).runs).toEqual([]);
+    expect((await fixture.keyferry('check')).stdout).toContain('only AES-256');
+    const { openWork } = await fixture.json<OpenWorkDocument>(0, 'overview');
+    expect(openWork).toMatchObject([
+      { what: 'successor', objects: ['legacy-0001'], text: expect.stringContaining('only AES-256') },
+    ]);
+  },
+);
 
-test('migrate ends well if a later run has moved the key that failed', async () => {
+soakTest('migrate ends well if a later run has moved the key that failed', async () => {
   const Action = ['Create*', 'List*', 'Describe*', 'Get*', 'Tag*', 'Import*', 'Sign', 'Verify'].map(
     (name) => `kms:${name}`,
   );
@@ -62,10 +66,16 @@ test('migrate refuses one token under two names, and a migration in the place of
   expect(JSON.stringify(await fixture.migrate(2, 'migration.yaml'))).toContain('--migration migration.yaml');
 });
 
-test.each([
-  ['spare', 'escrow: spare'],
-  ['target', ''],
-])('nothing clears or changes a device while source and %s have swapped their addresses', async (other, escrow) => {
+test.each(
+  everyNth(
+    2,
+    [
+      ['spare', 'escrow: spare'],
+      ['target', ''],
+    ],
+    1,
+  ),
+)('nothing clears or changes a device while source and %s have swapped their addresses', async (other, escrow) => {
   const names = ['source', 'target', 'spare'];
   const fixture = new MigrationFixture(names.map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.fill('app-', 1);
@@ -105,7 +115,7 @@ test('after "can go", a way back by swapped addresses needs another name and con
   expect(work(await fixture.retire(0, 1))).toEqual({ 'retire-1': 1 });
 });
 
-test('a migration onward to a third device needs no consent', async () => {
+soakTest('a migration onward to a third device needs no consent', async () => {
   const fixture = new MigrationFixture(['source', 'target', 'third'].map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.fill('app-', 1);
   fixture.describe('inputs: { wrapping_bits: 2048, extractable: true }');
@@ -130,7 +140,7 @@ test('a way back by swapped addresses needs a new plan file, and fills the escro
   for (const name of ['target', 'spare']) expect(await fixture.labels(name)).toEqual(['app-0001', 'late-0001']);
 });
 
-test('the screens follow a renamed device, and a key that somebody deletes after step 2', async () => {
+soakTest('the screens follow a renamed device, and a key that somebody deletes after step 2', async () => {
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
   await fixture.fill('app-', 1);
   const lines = 'without-switch-off: true\ninputs: { wrapping_bits: 2048, unused: "all have moved, says Anna" }';
@@ -157,7 +167,7 @@ test('the screens follow a renamed device, and a key that somebody deletes after
   expect(verified.stdout + verified.stderr).toContain('pass --device source=NAME');
 });
 
-test('operator, approvers and auditors read of an unanswered CSR, and a statement keeps its date', async () => {
+soakTest('operator, approvers and auditors read of an unanswered CSR, and a statement keeps its date', async () => {
   const UNANSWERED = 'No certificate has answered the CSRs for 1 replaced key (web)';
   const fixture = new MigrationFixture();
   await fixture.fill('data-', 1, { isExportable: false });
@@ -189,7 +199,7 @@ test('operator, approvers and auditors read of an unanswered CSR, and a statemen
   });
 });
 
-test('the signers of a plan read its stages in short lines', async () => {
+soakTest('the signers of a plan read its stages in short lines', async () => {
   const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.fill('app-', 1);
   fixture.describe('escrow: spare\napproval: { quorum: 2 }');
@@ -200,7 +210,7 @@ test('the signers of a plan read its stages in short lines', async () => {
   expect(text).not.toMatch(/.{101}/);
 });
 
-test('no suggested path begins with a hyphen, and a CSR keeps its released name', async () => {
+soakTest('no suggested path begins with a hyphen, and a CSR keeps its released name', async () => {
   const fixture = new MigrationFixture();
   expect((await fixture.keyferry('init', '--yes', '--', '-new')).stdout).toContain('cd ./-new\n');
   await fixture.fill('app-', 1);
@@ -212,10 +222,12 @@ test('no suggested path begins with a hyphen, and a CSR keeps its released name'
   expect(stdout).not.toMatch(/\s-(1-1|state)/);
 });
 
-test.each([
-  ['the move', 365, 0],
-  ['step 2, which is taken again', 0, 365],
-])('a fast clock during %s hides no later run', async (_name, moveDay, stepDay) => {
+test.each(
+  everyNth(2, [
+    ['the move', 365, 0],
+    ['step 2, which is taken again', 0, 365],
+  ]),
+)('a fast clock during %s hides no later run', async (_name, moveDay, stepDay) => {
   const fixture = new MigrationFixture();
   await fixture.fill('app-', 1);
   fixture.describe('inputs: { elsewhere: "nothing, says Anna" }');

@@ -7,6 +7,7 @@ import { MigrationFixture, preparedOnce } from '../support/migration/migration-f
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, after_days: 1, elsewhere: "nothing, says Anna" }';
 
@@ -43,7 +44,7 @@ function renameSource(fixture: MigrationFixture): void {
 const replaceDevice = (fixture: MigrationFixture, name: string): void =>
   edit(fixture, 'devices.yaml', `simulated/${name}`, 'simulated/another');
 
-test.each<[string, (fixture: MigrationFixture) => void, string, readonly string[]]>([
+soakTest.each<[string, (fixture: MigrationFixture) => void, string, readonly string[]]>([
   ['has another name', renameSource, '--device source=NAME', ['--device', 'source=luna']],
   [
     'has another serial number',
@@ -59,7 +60,7 @@ test.each<[string, (fixture: MigrationFixture) => void, string, readonly string[
   expect(await fixture.json(0, 'verify', '--all', ...options)).toMatchObject({ unverified: [] });
 });
 
-test('verify --all names only the check if the new device has another serial number', async () => {
+soakTest('verify --all names only the check if the new device has another serial number', async () => {
   const fixture = await migrated();
   replaceDevice(fixture, 'target');
   const screen = await screenOf(fixture, 'verify', '--all');
@@ -67,7 +68,7 @@ test('verify --all names only the check if the new device has another serial num
   expect(screen).not.toContain('--without');
 });
 
-test('a run that is dated in the future is named, and no screen suggests migrate for ever', async () => {
+soakTest('a run that is dated in the future is named, and no screen suggests migrate for ever', async () => {
   const fixture = new MigrationFixture();
   await generateSecret(fixture, 'mail');
   fixture.describe(INPUTS);
@@ -104,7 +105,7 @@ test('a new key under the name of a destroyed key does not take its place in the
   expect(JSON.parse(stdout).standing).toMatchObject({ destroyed: 2 });
 });
 
-test('the checks of two devices that have had one name are told apart by their serial numbers', async () => {
+soakTest('the checks of two devices that have had one name are told apart by their serial numbers', async () => {
   const fixture = await migrated();
   replaceDevice(fixture, 'source');
   await fixture.json(0, 'check');
@@ -118,7 +119,7 @@ test('the checks of two devices that have had one name are told apart by their s
       expect(text).toMatch(new RegExp(`for which source \\(serial number \\S*${serial}\\S*\\) was`));
 });
 
-test('a manifest that cannot be read is no reason to roll back the retirement', async () => {
+soakTest('a manifest that cannot be read is no reason to roll back the retirement', async () => {
   const fixture = await migrated();
   for (const step of [1, 2]) await fixture.retire(0, step);
   rmSync(join(fixture.dir, 'files.csv'));
@@ -127,7 +128,7 @@ test('a manifest that cannot be read is no reason to roll back the retirement', 
   expect(stdout + stderr).not.toContain('keyferry rollback');
 });
 
-test('the overview keeps the waiting time of the migration after its old device was renamed', async () => {
+soakTest('the overview keeps the waiting time of the migration after its old device was renamed', async () => {
   const fixture = await migrated();
   for (const step of [1, 2]) await fixture.retire(0, step);
   const { waitingTimeEnds } = await fixture.json(0, 'overview');

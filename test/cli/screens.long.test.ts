@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { storeInHsm } from '../sequences/device-keys.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const QUICK = 'inputs: { wrapping_bits: 2048 }';
 
@@ -56,7 +57,7 @@ test('a plan begins with what cannot be undone, and a terminal shows the routine
   );
 });
 
-test('a device has one total, and its survey names what the routes do not show', async () => {
+soakTest('a device has one total, and its survey names what the routes do not show', async () => {
   const fixture = await withKeysAndPairs();
   await storeInHsm(join(fixture.dir, 'simulated/source'), 'config', Buffer.from('active=payments-0001'));
   await fixture.json(0, 'simulator', 'fill', 'source', '--count', '1', '--prefix', 'web-');
@@ -76,7 +77,7 @@ test('a device has one total, and its survey names what the routes do not show',
   expect(labels).toEqual(['payments-0001', 'payments-0002', 'payments-0003', 'web-0001', 'web-0001', 'web-0002']);
 });
 
-test('the page of a plan has columns for the list', async () => {
+soakTest('the page of a plan has columns for the list', async () => {
   const fixture = await withKeysAndPairs();
   const shown = async (...args: readonly string[]): Promise<readonly [screen: string, page: string]> => [
     await onTerminal(fixture, 'plan', ...args, '--html', 'plan.html'),

@@ -18,7 +18,7 @@ import {
 } from '../support/files/listed-data.ts';
 import { type MigrationFixture, preparedOnce, work } from '../support/migration/migration-fixture.ts';
 import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const LISTED_AGAIN = `data: ${MANIFEST}.new\n${STATED}`;
@@ -142,7 +142,8 @@ test('a kill at any change of a file loses no version of it', async () => {
   }
 });
 
-test.for(everyNth(2, ['vault', 'pkcs11']))(
+// CI has this protection in "with … state directory, the key stays until its files have left it".
+soakTest.for(everyNth(2, ['vault', 'pkcs11']))(
   'a data key goes on from its successor on a device of the kind %s',
   async (middle) => {
     const fixture = new SimulatedDeks('vault', middle);

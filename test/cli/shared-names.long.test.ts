@@ -11,6 +11,7 @@ import { MigrationFixture, simulated, trusting, work } from '../support/migratio
 import { onToken } from '../support/pkcs11/application-keys.ts';
 import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const threeTokens = (): MigrationFixture =>
   new MigrationFixture(['source', 'other', 'target'].map((name) => simulated(name, 'pkcs11')).join(''));
@@ -45,7 +46,7 @@ test('a single playbook blocks such a key too, and check reports one that anothe
     expect(await screenOf(fixture, 'check', ...args)).toMatch(/^exit 5.*ANOTHER KEY there has the same label and id/);
 });
 
-test('keys that share their name on the old device move, also one after the other', async () => {
+soakTest('keys that share their name on the old device move, also one after the other', async () => {
   const fixture = threeTokens();
   for (const _ of [1, 2]) await generate(fixture, 'source');
   expect(work(await fixture.migrate(0))).toEqual({ move: 2 });
@@ -137,7 +138,7 @@ async function withSecondName(target: string, newLabel = ''): Promise<MigrationF
   return fixture;
 }
 
-test.each(['pkcs11', 'yubihsm', 'vault', 'kms'])(
+test.each(everyNth(4, ['pkcs11', 'yubihsm', 'vault', 'kms']))(
   'the second name of a key gets a copy of its own on %s',
   async (target) => {
     const fixture = await withSecondName(target);
@@ -148,10 +149,12 @@ test.each(['pkcs11', 'yubihsm', 'vault', 'kms'])(
   },
 );
 
-test.each([
-  ['proves its material', []],
-  ['is switched off', [1, 2]],
-])('the second name moves after the first key is renamed, if that key %s', async (_state, steps) => {
+test.each(
+  everyNth(2, [
+    ['proves its material', []],
+    ['is switched off', [1, 2]],
+  ]),
+)('the second name moves after the first key is renamed, if that key %s', async (_state, steps) => {
   const fixture = await withSecondName('pkcs11');
   for (const step of steps) await fixture.retire(0, step, '--wave', '1');
   await inHsm(stateOf(fixture, 'source'), async ({ module, session }) => {
@@ -163,7 +166,7 @@ test.each([
   expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
 });
 
-test('the second name moves after the first key has got a new label from the list', async () => {
+soakTest('the second name moves after the first key has got a new label from the list', async () => {
   const fixture = await withSecondName('pkcs11', 'store');
   await fixture.migrate(0, '--wave', '2');
   expect(await fixture.labels('target')).toEqual(['billing', 'store']);
@@ -181,7 +184,7 @@ test('a resumed run leaves a second name alone that an application has taken mea
   expect(await fixture.labels('target', 'key.class == "private"')).toEqual(['billing', 'shop']);
 });
 
-test('a block names the old key whose successor has taken the name', async () => {
+soakTest('a block names the old key whose successor has taken the name', async () => {
   const fixture = threeTokens();
   const step = '{ do: old.generate-key, with: { type: aes, bits: 256, label: master, id: "01", extractable: false } }';
   fixture.write('make.yaml', `keyferry: 1\nplaybook: make\ndevices: { old: pkcs11 }\nprepare: [${step}]\n`);
@@ -193,18 +196,21 @@ test('a block names the old key whose successor has taken the name', async () =>
   expect(screen).not.toContain('adopt that key with');
 });
 
-test('the second name also moves after the first one is destroyed, and a single playbook plans the same', async () => {
-  const fixture = await withSecondName('pkcs11');
-  expect(await screenOf(fixture, 'plan', 'to-hsm', '-i', 'prefix=billing', '--items')).toMatch(
-    /^exit 0.*a copy of its own/,
-  );
-  for (const step of [1, 2]) await fixture.retire(0, step, '--wave', '1');
-  await fixture.retire(4, 3, '--wave', '1', '--skip-wait', '-i', 'elsewhere=none, says Anna');
-  await fixture.sign();
-  await fixture.retire(0, 3, '--wave', '1', '-i', 'elsewhere=none, says Anna');
-  await fixture.migrate(0);
-  expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
-});
+soakTest(
+  'the second name also moves after the first one is destroyed, and a single playbook plans the same',
+  async () => {
+    const fixture = await withSecondName('pkcs11');
+    expect(await screenOf(fixture, 'plan', 'to-hsm', '-i', 'prefix=billing', '--items')).toMatch(
+      /^exit 0.*a copy of its own/,
+    );
+    for (const step of [1, 2]) await fixture.retire(0, step, '--wave', '1');
+    await fixture.retire(4, 3, '--wave', '1', '--skip-wait', '-i', 'elsewhere=none, says Anna');
+    await fixture.sign();
+    await fixture.retire(0, 3, '--wave', '1', '-i', 'elsewhere=none, says Anna');
+    await fixture.migrate(0);
+    expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
+  },
+);
 
 test('step 3 keeps a second name whose copy is deleted while it waits, also after the first name has gone', async () => {
   const fixture = await withSecondName('pkcs11');
@@ -245,7 +251,7 @@ test('check names an alias that has been moved to another key, but not one that 
   await fixture.json(0, 'check');
 });
 
-test('the verdict, the mapping and the text for approvers have the present label of a copy', async () => {
+soakTest('the verdict, the mapping and the text for approvers have the present label of a copy', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('archive-', 2);
   fixture.describe(STATED);
@@ -294,37 +300,34 @@ test('the copy of one name of a key is not taken for the renamed copy of its sec
   expect(notes.join()).not.toContain('renamed key');
 });
 
-test.each([
-  ['copy', true],
-  ['successor', false],
-])(
-  'the first plan blocks a %s if a foreign public key has the label of its public key',
-  async (_kind, isExportable) => {
-    const fixture = new MigrationFixture();
-    for (const [device, id] of [
-      ['source', 'own'],
-      ['target', 'foreign'],
-    ] as const)
-      await onToken(fixture, device, (token) => {
-        const common = { TOKEN: true, ID: id };
-        const uses = { SENSITIVE: true, EXTRACTABLE: isExportable, SIGN: true, DECRYPT: false, UNWRAP: false };
-        return makeRsa(token, { ...common, LABEL: 'verifier' }, { ...common, ...uses, LABEL: id });
-      });
-    const lines = (inputs = '') => `inputs: { without_csr: true, wrapping_bits: 2048${inputs} }\n${trusting('own')}`;
-    fixture.describe(lines());
-    expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(
-      /^exit 3.*another public key with the label "verifier"/,
-    );
-    expect(await fixture.labels('target')).toEqual(['foreign']);
+test.each(
+  everyNth(2, [
+    ['copy', true],
+    ['successor', false],
+  ]),
+)('the first plan blocks a %s if a foreign public key has the label of its public key', async (_kind, isExportable) => {
+  const fixture = new MigrationFixture();
+  for (const [device, id] of [
+    ['source', 'own'],
+    ['target', 'foreign'],
+  ] as const)
+    await onToken(fixture, device, (token) => {
+      const common = { TOKEN: true, ID: id };
+      const uses = { SENSITIVE: true, EXTRACTABLE: isExportable, SIGN: true, DECRYPT: false, UNWRAP: false };
+      return makeRsa(token, { ...common, LABEL: 'verifier' }, { ...common, ...uses, LABEL: id });
+    });
+  const lines = (inputs = '') => `inputs: { without_csr: true, wrapping_bits: 2048${inputs} }\n${trusting('own')}`;
+  fixture.describe(lines());
+  expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit 3.*another public key with the label "verifier"/);
+  expect(await fixture.labels('target')).toEqual(['foreign']);
 
-    fixture.describe(lines(', allow_lost: name'));
-    expect(await screenOf(fixture, 'migrate', '--dry-run')).toMatch(/^exit 0/);
-    fixture.write('keys.csv', 'label,new-label\nown,shop\n');
-    fixture.describe(`keys: keys.csv\n${lines()}`);
-    await fixture.migrate(0);
-    expect(await fixture.labels('target')).toEqual(['foreign', 'shop']);
-  },
-);
+  fixture.describe(lines(', allow_lost: name'));
+  expect(await screenOf(fixture, 'migrate', '--dry-run')).toMatch(/^exit 0/);
+  fixture.write('keys.csv', 'label,new-label\nown,shop\n');
+  fixture.describe(`keys: keys.csv\n${lines()}`);
+  await fixture.migrate(0);
+  expect(await fixture.labels('target')).toEqual(['foreign', 'shop']);
+});
 
 test('a plan stops if it cannot find out whether keys were renamed', async () => {
   const fixture = threeTokens();

@@ -6,6 +6,7 @@ import { MigrationFixture, simulated } from '../support/migration/migration-fixt
 import { nextOn } from '../support/migration/screen-follower.ts';
 import { setClock } from '../support/migration/set-clock.ts';
 import { signFile } from '../support/migration/sign-file.ts';
+import { everyNth, soakGroup, soakTest } from '../support/runner/sizes.ts';
 
 class Office extends MigrationFixture {
   static async withWaves(): Promise<Office> {
@@ -46,7 +47,7 @@ const STARTS = [
   { subject: 'a run of a migration', code: 4, command: 'migrate --wave pilot', days: 2 },
 ];
 
-describe.each(STARTS)('the round for $subject', ({ code, command, days }) => {
+describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, days }) => {
   async function begin() {
     const office = await Office.withWaves();
     const screen = await office.type(code, command);
@@ -130,7 +131,7 @@ describe.each(STARTS)('the round for $subject', ({ code, command, days }) => {
     await office.type(0, nextOn(await office.type(0, `${approve} --as bert --signature ${folder}/bert.sig`)));
   });
 
-  test('keeps its exit code if the folder cannot be written', async () => {
+  soakTest('keeps its exit code if the folder cannot be written', async () => {
     const office = await Office.withWaves();
     office.write('to-sign', '');
     const screen = await office.type(code, command);
@@ -153,7 +154,7 @@ test('the second wave has its own plan and folder, and takes no signature of the
   expect(await office.labels('target')).toEqual(['app-0001', 'app-0002', 'app-0003']);
 });
 
-test('approval-request still gives a plan the days that people ask for', async () => {
+soakTest('approval-request still gives a plan the days that people ask for', async () => {
   const office = await Office.withWaves();
   await office.type(0, 'migrate --wave pilot --out pilot.plan');
   await office.type(0, 'approval-request pilot.plan --days 30');
@@ -162,7 +163,7 @@ test('approval-request still gives a plan the days that people ask for', async (
   await office.type(0, 'migrate pilot.plan');
 });
 
-test('a single playbook writes its texts too', async () => {
+soakTest('a single playbook writes its texts too', async () => {
   const office = await Office.withWaves();
   await office.type(0, 'run to-hsm -i prefix=app- -i wrapping_bits=2048');
   for (const playbook of ['1-stop-encrypting', '2-stop-decrypting'])
@@ -175,7 +176,7 @@ test('a single playbook writes its texts too', async () => {
   expect(await office.labels('source')).toEqual([]);
 });
 
-describe('the signed plan of a wave', () => {
+soakGroup('the signed plan of a wave', () => {
   async function withPairs(inputs: string): Promise<Office> {
     const office = new Office();
     await office.fill('web-', 3, { type: 'ec-p256', isExportable: false });

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { folderOfTest } from '../support/runner/test-folders.ts';
 
 function emptyFolder(): { readonly cwd: string; readonly keyferry: (line: string) => Promise<Said> } {
@@ -10,13 +11,15 @@ function emptyFolder(): { readonly cwd: string; readonly keyferry: (line: string
   return { cwd, keyferry: (line) => runCli(line.split(' '), { cwd }) };
 }
 
-test.each([
-  ['cloudhsm', 'cloudhsm'],
-  ['luna-classic', 'vault'],
-  ['pkcs11', 'kms'],
-  ['vault', 'yubihsm'],
-  ['yubihsm', 'luna-classic'],
-])('init writes a migration from %s to %s, which can be planned', async (from, to) => {
+test.each(
+  everyNth(3, [
+    ['cloudhsm', 'cloudhsm'],
+    ['luna-classic', 'vault'],
+    ['pkcs11', 'kms'],
+    ['vault', 'yubihsm'],
+    ['yubihsm', 'luna-classic'],
+  ]),
+)('init writes a migration from %s to %s, which can be planned', async (from, to) => {
   const { cwd, keyferry } = emptyFolder();
   const { stdout } = await keyferry(`init --from ${from} --to ${to}`);
   expect(readdirSync(cwd).sort()).toEqual(['devices.yaml', 'migration.yaml']);
@@ -39,7 +42,7 @@ test('init writes nothing for an unknown pair, or beside another migration.yaml'
   expect(readdirSync(cwd)).toEqual(['migration.yaml']);
 });
 
-test('migrate writes a lost CSR again, under the new name of its key', async () => {
+soakTest('migrate writes a lost CSR again, under the new name of its key', async () => {
   const { cwd, keyferry } = emptyFolder();
   await keyferry('init --from pkcs11 --to pkcs11');
   await keyferry('simulator fill source --count 1 --prefix web- --type ec-p256 --nonextractable-share 1');

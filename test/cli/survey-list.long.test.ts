@@ -5,13 +5,14 @@ import { storeInHsm } from '../sequences/device-keys.ts';
 import { editFile, readFile } from '../support/files/listed-data.ts';
 import { withKeyPairs } from '../support/kms/key-pairs.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 async function furtherColumns(fixture: MigrationFixture): Promise<string | undefined> {
   const { stdout } = await fixture.keyferry('survey', '--format', 'csv');
   return /,wave,owner,disposition,decided-by,decision-reason,elsewhere,?(.*)\r\n/.exec(stdout)?.[1];
 }
 
-test('the list has a column only for the questions that this migration will ask', async () => {
+soakTest('the list has a column only for the questions that this migration will ask', async () => {
   const tokens = new MigrationFixture();
   await tokens.fill('pay-', 1);
   expect(await furtherColumns(tokens)).toBe('');
@@ -27,7 +28,7 @@ test('the list has a column only for the questions that this migration will ask'
   expect(await furtherColumns(fromYubiHsm)).toBe('unused');
 });
 
-test('the list names the objects that no key takes along, and works as it is', async () => {
+soakTest('the list names the objects that no key takes along, and works as it is', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pay-', 1);
   await fixture.fill('tls-', 1, { type: 'ec-p256' });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { startCli } from '../support/cli/built-cli.ts';
 import { SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 const PIN = 'pin-of-trials';
@@ -82,7 +82,7 @@ describe('the trials of a plan', () => {
     }
   });
 
-  it('cost at most a tenth more calls than a plan that only probes each device', async () => {
+  soakTest('cost at most a tenth more calls than a plan that only probes each device', async () => {
     const { cwd, keyferry, onSource } = twoTokens(null);
     onSource(
       '--keygen',
@@ -112,7 +112,8 @@ describe('the trials of a plan', () => {
 });
 
 describe('a migration under a weak mechanism', () => {
-  it('moves one wave of a list under its new names, and needs the consent again for the next', async () => {
+  // CI has this protection in "waits for consent, and names the cost in the plan, the report and the evidence".
+  soakTest('moves one wave of a list under its new names, and needs the consent again for the next', async () => {
     const { cwd, keyferry, onSource } = twoTokens();
     for (const [label, id] of [
       ['pay', '01'],

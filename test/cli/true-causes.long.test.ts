@@ -11,6 +11,7 @@ import { pasted } from '../support/cli/pasted-block.ts';
 import { withHmacKeys } from '../support/kms/hmac-keys.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
 import { signFile } from '../support/migration/sign-file.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const FIXED = { isExportable: false };
 const QUICK = 'inputs:\n  wrapping_bits: 2048';
@@ -23,7 +24,7 @@ async function screenOf({ dir }: MigrationFixture, command: string): Promise<str
   return stdout + stderr;
 }
 
-test('a plan does not ask for the certificates and escrow copies that it stores', async () => {
+soakTest('a plan does not ask for the certificates and escrow copies that it stores', async () => {
   const fixture = await withHmacKeys([], simulated('target', 'pkcs11'));
   await fixture.fill('pay-', 1);
   await fixture.fill('first-', 1, { type: 'ec-p256', ...FIXED });
@@ -39,7 +40,7 @@ test('a plan does not ask for the certificates and escrow copies that it stores'
   expect(taskOf(plan, 'escrow')).toBeUndefined();
 });
 
-test('the block to paste has the consents with which blocked keys move', async () => {
+soakTest('the block to paste has the consents with which blocked keys move', async () => {
   const hmacKey = { label: 'mac', bytes: 32, keyType: CKK.SHA256_HMAC };
   const fixture = await withHmacKeys([hmacKey], simulated('target', 'cloudhsm'));
   await fixture.fill('web-', 1, { type: 'ec-p256' });
@@ -54,7 +55,7 @@ test('the block to paste has the consents with which blocked keys move', async (
   await fixture.migrate(0);
 });
 
-test('an HMAC key is not asked for its data keys', async () => {
+soakTest('an HMAC key is not asked for its data keys', async () => {
   const result = await (await withHmacKeys([{ label: 'mac', bytes: 32, ...FIXED }])).migrate(4);
   expect(taskOf(result, 'data')?.text).toContain('cannot verify old MACs');
   expect(JSON.stringify([result.openWork, result.edit])).not.toMatch(/encrypt|deks/i);
@@ -75,7 +76,7 @@ test('a key without a label gets no bare prefix as its alias, but keeps one that
   });
 });
 
-test('the screens of a YubiHSM lead to the cut-over and the retirement, and repeat no long note', async () => {
+soakTest('the screens of a YubiHSM lead to the cut-over and the retirement, and repeat no long note', async () => {
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
   await fixture.fill('disk-', 1, FIXED);
   expect(await screenOf(fixture, 'migrate --yes')).toContain('give migrate --cut-over too');
@@ -90,7 +91,7 @@ test('the screens of a YubiHSM lead to the cut-over and the retirement, and repe
     expect(await screenOf(fixture, command)).not.toContain('as before');
 });
 
-test('signatures are asked for with their next command, and only for a plan with work', async () => {
+soakTest('signatures are asked for with their next command, and only for a plan with work', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('disk-', 1, FIXED);
   fixture.describe(`approval: { quorum: 3 }\n${STATED}`);
@@ -126,7 +127,7 @@ test('a mistyped name under trust is reported, and so is a wave in place of a pl
   expect(await screenOf(fixture, 'migrate pilot')).toContain('keyferry migrate --wave pilot');
 });
 
-test('a key file that cannot move gets its own reason', async () => {
+soakTest('a key file that cannot move gets its own reason', async () => {
   const source = '  source: { adapter: keystore, driver: file, path: wallet }\n';
   const fixture = new MigrationFixture(source + simulated('target', 'pkcs11', ', accepts-real-keys: true'));
   fixture.write('wallet', JSON.stringify({ crypto: { ciphertext: '00', kdf: 'scrypt' }, version: 3 }));

@@ -20,7 +20,7 @@ import {
   work,
 } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Anna" }';
 const SAID = 'the verifiers have the new key, says Anna';
@@ -105,7 +105,7 @@ describe('the certificates decide what the old key needs', () => {
   });
 });
 
-test('the plan of the playbook says that a secp256k1 key may be a wallet', async () => {
+soakTest('the plan of the playbook says that a secp256k1 key may be a wallet', async () => {
   const fixture = new MigrationFixture();
   await generate(fixture, 'payments-1', '01', 'secp256k1');
   const { stdout } = await fixture.keyferry('plan', 'replace-signing-keys', '-i', 'folder=.', '-i', 'subject=CN=x');
@@ -272,7 +272,7 @@ test('its public key shows a signer after step 1, although the state directory i
   expect((await check(fixture, 5)).counts).toEqual({ 'open-trust': 1 });
 });
 
-test('check names the way on for a retired signer whose state directory is lost', async () => {
+soakTest('check names the way on for a retired signer whose state directory is lost', async () => {
   const fixture = await replaced();
   fixture.describe(`${INPUTS}\n${trusting('ksk', 'wallet')}`);
   await fixture.retire(0, 1);

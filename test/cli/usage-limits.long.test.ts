@@ -5,6 +5,7 @@ import { CKM, LUNA_CKA } from '../../src/adapters/pkcs11/module/constants.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const more = [ulongAttribute(LUNA_CKA.USAGE_LIMIT, 500), ulongAttribute(LUNA_CKA.USAGE_COUNT, 0)];
 const LABELS = ['moved', 'replaced', 'signer', 'mac'];
@@ -68,7 +69,7 @@ test('with the consent, each command spends no more uses than the plan says', as
   expect(before).not.toContain(0);
 });
 
-test('a single playbook takes the consent as an input', async () => {
+soakTest('a single playbook takes the consent as an input', async () => {
   const fixture = await limited();
   const consent = ['-i', 'allow_lost=usage-limit'];
   await fixture.json(0, 'run', 'to-hsm', '-i', 'prefix=moved', '--yes', ...consent);

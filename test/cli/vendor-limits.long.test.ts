@@ -1,6 +1,7 @@
 /** The simulators refuse what the documents of a vendor say, and keyferry names the cause. */
 import { expect, test } from 'vitest';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const QUICK = ['to-hsm', '-i', 'wrapping_bits=2048'];
 const SOURCE = simulated('source', 'pkcs11');
@@ -10,18 +11,21 @@ async function shown(fixture: MigrationFixture, ...args: readonly string[]): Pro
   return (stdout + stderr).replaceAll(/\s+/g, ' ');
 }
 
-test('an nShield that refuses the exportable canary shows its refusal, and the variable that allows it', async () => {
-  const fixture = new MigrationFixture();
-  await fixture.fill('data-', 1);
-  const devices = simulated('source', 'pkcs11', ', nshield: true') + simulated('target', 'pkcs11');
-  fixture.write('devices.yaml', `devices:\n${devices}`);
-  const text = await shown(fixture, 'run', ...QUICK, '--yes');
-  expect(text).toMatch(/C_GenerateKey: CKR_TEMPLATE_INCONSISTENT.*tokenkeys to CKNFAST_OVERRIDE_SECURITY_ASSURANCES/);
-  expect(await fixture.labels('source')).toHaveLength(1);
-  expect(await fixture.labels('target')).toEqual([]);
-});
+soakTest(
+  'an nShield that refuses the exportable canary shows its refusal, and the variable that allows it',
+  async () => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('data-', 1);
+    const devices = simulated('source', 'pkcs11', ', nshield: true') + simulated('target', 'pkcs11');
+    fixture.write('devices.yaml', `devices:\n${devices}`);
+    const text = await shown(fixture, 'run', ...QUICK, '--yes');
+    expect(text).toMatch(/C_GenerateKey: CKR_TEMPLATE_INCONSISTENT.*tokenkeys to CKNFAST_OVERRIDE_SECURITY_ASSURANCES/);
+    expect(await fixture.labels('source')).toHaveLength(1);
+    expect(await fixture.labels('target')).toEqual([]);
+  },
+);
 
-test('with an nShield as the target, check and the plan of retire ask for a backup of kmdata', async () => {
+soakTest('with an nShield as the target, check and the plan of retire ask for a backup of kmdata', async () => {
   const fixture = new MigrationFixture(SOURCE + simulated('target', 'pkcs11', ', nshield: true'));
   await fixture.fill('data-', 1);
   await fixture.json(0, 'run', ...QUICK, '--yes');
@@ -30,14 +34,14 @@ test('with an nShield as the target, check and the plan of retire ask for a back
   expect(check?.notes.join()).toMatch(/kmdata.*back up/);
 });
 
-test('a triple-DES key arrives on a Luna in FIPS mode with a note, and only once', async () => {
+soakTest('a triple-DES key arrives on a Luna in FIPS mode with a note, and only once', async () => {
   const fixture = new MigrationFixture(SOURCE + simulated('target', 'luna-classic', ', fips: true'));
   await fixture.fill('pin-', 1, { type: 'des3' });
   expect(await shown(fixture, 'run', ...QUICK, '--yes')).toMatch(/cannot encrypt on target.*1 migrated/);
   expect(await fixture.json(0, 'plan', ...QUICK)).toMatchObject({ summary: { move: 0, block: 0, duplicate: 1 } });
 });
 
-test('a denied multi-Region key names the permission of IAM', async () => {
+soakTest('a denied multi-Region key names the permission of IAM', async () => {
   const faults = ', faults: [{ operation: CreateKey, kind: no-linked-role }]';
   const fixture = new MigrationFixture(SOURCE + simulated('target', 'kms', faults));
   await fixture.fill('data-', 1);

@@ -14,6 +14,7 @@ import {
   RETIREMENT,
   withAccount,
 } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const move = async (fixture: PlaybookFixture, prefix = ''): Promise<string> =>
   String((await fixture.json('run', 'hsm-to-hsm.yaml', '--yes', '-i', `prefix=${prefix}`)).run);
@@ -37,10 +38,12 @@ async function expectHarmlessRetry(fixture: PlaybookFixture, device: string): Pr
 }
 
 describe('a key that has lost a use', () => {
-  test.each([
-    ['that the run has moved', 1, { migrated: 2 }],
-    ['that the run has found on the target', 2, { skipped: 2 }],
-  ])('fails until the use is on again, for a copy %s', async (_which, runs, summary) => {
+  test.each(
+    everyNth(2, [
+      ['that the run has moved', 1, { migrated: 2 }],
+      ['that the run has found on the target', 2, { skipped: 2 }],
+    ]),
+  )('fails until the use is on again, for a copy %s', async (_which, runs, summary) => {
     const fixture = await aFixtureWithKeys(['a', 'b']);
     for (let done = 0; done < runs; done += 1) await move(fixture);
     await setUse(fixture, 'target', 'a', 'decrypt', false);
@@ -52,7 +55,7 @@ describe('a key that has lost a use', () => {
     expect((await fixture.json('status')).summary).toMatchObject({ ...summary, needsAttention: 0 });
   });
 
-  test('is moved again by retry after somebody has deleted it', async () => {
+  soakTest('is moved again by retry after somebody has deleted it', async () => {
     const fixture = await aFixtureWithKeys(['a']);
     await move(fixture);
     await setUse(fixture, 'target', 'a', 'encrypt', false);
@@ -161,7 +164,7 @@ describe('a migration with several runs', () => {
     expect((await fixture.keyferry('verify', '--all', first)).code).toBe(2);
   });
 
-  test('leaves out the keys that a rollback has deleted', async () => {
+  soakTest('leaves out the keys that a rollback has deleted', async () => {
     const fixture = await aFixtureWithKeys(['a', 'b']);
     const [first, second] = [await move(fixture, 'a'), await move(fixture, 'b')];
     await move(fixture);
@@ -205,7 +208,7 @@ describe('a migration with several runs', () => {
     ]);
   });
 
-  test('works without a source that no longer exists', async () => {
+  soakTest('works without a source that no longer exists', async () => {
     const fixture = await aFixtureWithKeys(['a', 'b']);
     for (const prefix of ['a', 'b']) await move(fixture, prefix);
     rmSync(join(fixture.dir, 'simulated/source'), { recursive: true });
@@ -216,7 +219,7 @@ describe('a migration with several runs', () => {
     });
   });
 
-  test('asks for a PIN only once', async () => {
+  soakTest('asks for a PIN only once', async () => {
     const fixture = await aFixtureWithKeys(['a', 'b']);
     for (const prefix of ['a', 'b']) await move(fixture, prefix);
     const devices = readFileSync(join(fixture.dir, fixture.devices), 'utf8');

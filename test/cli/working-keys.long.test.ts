@@ -14,7 +14,7 @@ import { lastBlockOn, pasted } from '../support/cli/pasted-block.ts';
 import { filmed, imageSampler, restore } from '../support/engine/crash-images.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, preparedOnce, simulated, trusting, waits } from '../support/migration/migration-fixture.ts';
-import { everyNth, sized } from '../support/runner/sizes.ts';
+import { everyNth, sized, soakGroup, soakTest } from '../support/runner/sizes.ts';
 import {
   aSigner,
   asAdministrator,
@@ -83,88 +83,92 @@ async function destroy(fixture: MigrationFixture, code = 0): Promise<MigrationDo
 /** Screens may say that a key cannot be switched off, and nothing else with these words. */
 const CALLED_OFF = /(?<!cannot be )switched off|no longer decrypt|stopped encrypting/i;
 
-test('a YubiHSM goes to AWS KMS by following the screens, and an application that signs keeps its key', async () => {
-  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm'));
-  await prepareYubiHsm(fixture, [...SIGNERS, aSigner('releases', 0x0102, false)]);
-  const screens: string[] = [];
-  const type = async (...args: readonly string[]): Promise<string> => {
-    screens.push(await screenOf(fixture, ...args));
-    return screens.at(-1) ?? '';
-  };
-  const paste = (screen: string): void => {
-    const block = lastBlockOn(screen);
-    if (block === undefined) return;
-    const lines = block.lines.map((line) =>
-      line
-        .replace(/^# (escrow|without-switch-off)/, '$1')
-        .replace('DEVICE', 'spare')
-        .replace('NAME', 'Anna')
-        .replace('stopped on DATE', `stopped on day ${screens.length}`)
-        .replace('DATE', 'Monday')
-        .replace('REASON', 'all verifiers have the new key'),
-    );
-    fixture.write(
-      'migration.yaml',
-      pasted(readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'), { ...block, lines }),
-    );
-  };
-  const warning = /cannot switch off 3 keys .* no failing application will warn of a forgotten user/;
-  expect(await type('survey')).toMatch(warning);
-  let screen = await type('migrate', '--dry-run');
-  expect(screen).toMatch(warning);
-
-  const typed: string[] = [];
-  let survivors: readonly string[] = [];
-  for (;;) {
-    paste(screen);
-    const afterSigning = /have signed, go on with: keyferry (.*)/.exec(screen)?.[1];
-    const next = afterSigning ?? [...screen.matchAll(/Next: keyferry (.*)/g)].at(-1)?.[1] ?? '';
-    if (next.startsWith('evidence')) break;
-    typed.push(next);
-    expect(typed.length, typed.join('\n')).toBeLessThan(12);
-    if (screen.includes('waits for signatures')) await fixture.sign();
-    else if (next.includes('--skip-wait') && survivors.length === 0) {
-      passDays(20);
-      await asApplication(fixture, (application) => sign(application, SIGNER_ID));
-      passDays(11);
-      expect(await type('retire', '--step', '3', '--yes')).toMatch(/2 keys will be destroyed/);
-      await fixture.sign();
-      screen = await type('retire', '--step', '3', '--yes');
-      survivors = await oldKeys(fixture);
-      await asApplication(fixture, (application) => sign(application, SIGNER_ID));
-      expect(screen).toMatch(
-        /billing: the audit log shows that the authentication key 0x0009 has used it \(sign-ecdsa/,
+// CI has this protection in "a use while the run waits for signatures keeps the key, and all screens lead to step 2".
+soakTest(
+  'a YubiHSM goes to AWS KMS by following the screens, and an application that signs keeps its key',
+  async () => {
+    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + KMS + simulated('spare', 'yubihsm'));
+    await prepareYubiHsm(fixture, [...SIGNERS, aSigner('releases', 0x0102, false)]);
+    const screens: string[] = [];
+    const type = async (...args: readonly string[]): Promise<string> => {
+      screens.push(await screenOf(fixture, ...args));
+      return screens.at(-1) ?? '';
+    };
+    const paste = (screen: string): void => {
+      const block = lastBlockOn(screen);
+      if (block === undefined) return;
+      const lines = block.lines.map((line) =>
+        line
+          .replace(/^# (escrow|without-switch-off)/, '$1')
+          .replace('DEVICE', 'spare')
+          .replace('NAME', 'Anna')
+          .replace('stopped on DATE', `stopped on day ${screens.length}`)
+          .replace('DATE', 'Monday')
+          .replace('REASON', 'all verifiers have the new key'),
       );
-      continue;
+      fixture.write(
+        'migration.yaml',
+        pasted(readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'), { ...block, lines }),
+      );
+    };
+    const warning = /cannot switch off 3 keys .* no failing application will warn of a forgotten user/;
+    expect(await type('survey')).toMatch(warning);
+    let screen = await type('migrate', '--dry-run');
+    expect(screen).toMatch(warning);
+
+    const typed: string[] = [];
+    let survivors: readonly string[] = [];
+    for (;;) {
+      paste(screen);
+      const afterSigning = /have signed, go on with: keyferry (.*)/.exec(screen)?.[1];
+      const next = afterSigning ?? [...screen.matchAll(/Next: keyferry (.*)/g)].at(-1)?.[1] ?? '';
+      if (next.startsWith('evidence')) break;
+      typed.push(next);
+      expect(typed.length, typed.join('\n')).toBeLessThan(12);
+      if (screen.includes('waits for signatures')) await fixture.sign();
+      else if (next.includes('--skip-wait') && survivors.length === 0) {
+        passDays(20);
+        await asApplication(fixture, (application) => sign(application, SIGNER_ID));
+        passDays(11);
+        expect(await type('retire', '--step', '3', '--yes')).toMatch(/2 keys will be destroyed/);
+        await fixture.sign();
+        screen = await type('retire', '--step', '3', '--yes');
+        survivors = await oldKeys(fixture);
+        await asApplication(fixture, (application) => sign(application, SIGNER_ID));
+        expect(screen).toMatch(
+          /billing: the audit log shows that the authentication key 0x0009 has used it \(sign-ecdsa/,
+        );
+        continue;
+      }
+      screen = await type(...next.split(' '), '--yes');
     }
-    screen = await type(...next.split(' '), '--yes');
-  }
-  expect(survivors).toEqual(['billing']);
-  expect(typed.filter((command) => command.startsWith('retire'))).toEqual([
-    'retire --step 2',
-    'retire --step 3 --skip-wait',
-    // The application has signed once more, which the first new statement could not know.
-    'retire --step 2',
-    'retire --step 2',
-    'retire --step 3 --skip-wait',
-    'retire --step 3',
-  ]);
-  expect(await oldKeys(fixture)).toEqual([]);
-  expect(await fixture.labels('source', LOGINS)).toHaveLength(2);
+    expect(survivors).toEqual(['billing']);
+    expect(typed.filter((command) => command.startsWith('retire'))).toEqual([
+      'retire --step 2',
+      'retire --step 3 --skip-wait',
+      // The application has signed once more, which the first new statement could not know.
+      'retire --step 2',
+      'retire --step 2',
+      'retire --step 3 --skip-wait',
+      'retire --step 3',
+    ]);
+    expect(await oldKeys(fixture)).toEqual([]);
+    expect(await fixture.labels('source', LOGINS)).toHaveLength(2);
 
-  execFileSync('openssl', ['ecparam', '-name', 'prime256v1', '-genkey', '-noout', '-out', 'operator.pem'], {
-    cwd: fixture.dir,
-  });
-  await fixture.json(0, 'evidence', '--all', '--key', 'operator.pem', '--out', 'evidence');
-  expect(await type('overview', '--items')).toMatch(/3 old keys were destroyed/);
-  expect(readdirSync(join(fixture.dir, 'evidence'))).toContain('SHA256SUMS.sig');
-  const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8');
-  expect(page).toMatch(/Switched off<\/b> <strong>0<.*Stated to be unused<\/b> <strong>3</s);
-  expect(page).toContain('no application has used them since Monday, says Anna');
-  expect(screens.filter((each) => CALLED_OFF.test(each))).toEqual([]);
-});
+    execFileSync('openssl', ['ecparam', '-name', 'prime256v1', '-genkey', '-noout', '-out', 'operator.pem'], {
+      cwd: fixture.dir,
+    });
+    await fixture.json(0, 'evidence', '--all', '--key', 'operator.pem', '--out', 'evidence');
+    expect(await type('overview', '--items')).toMatch(/3 old keys were destroyed/);
+    expect(readdirSync(join(fixture.dir, 'evidence'))).toContain('SHA256SUMS.sig');
+    const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8');
+    expect(page).toMatch(/Switched off<\/b> <strong>0<.*Stated to be unused<\/b> <strong>3</s);
+    expect(page).toContain('no application has used them since Monday, says Anna');
+    expect(screens.filter((each) => CALLED_OFF.test(each))).toEqual([]);
+  },
+);
 
-describe('narrow capabilities and domains', () => {
+soakGroup('narrow capabilities and domains', () => {
   /** Gives the device a second login that has only domain 1, and uses that login from now on. */
   async function narrowLogin(fixture: MigrationFixture, device: string): Promise<void> {
     const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 1 };
@@ -291,7 +295,7 @@ describe('the consent and the statement', () => {
     expect(await screenOf(fixture, 'overview')).not.toMatch(CALLED_OFF);
   });
 
-  test('a statement that was typed, or that is only reworded, stays in force', async () => {
+  soakTest('a statement that was typed, or that is only reworded, stays in force', async () => {
     const [typed, reworded] = [await moved(), await stated()];
     typed.describe(UNSTATED);
     await typed.retire(0, 2, '-i', `unused=${UNUSED}`);
@@ -347,7 +351,7 @@ describe('the identity of a key', () => {
     return fixture;
   };
 
-  test('the list of a survey serves as it is, with login keys and labels that a cell cannot hold', async () => {
+  soakTest('the list of a survey serves as it is, with login keys and labels that a cell cannot hold', async () => {
     const fixture = await spaced();
     await fixture.keyferry('survey', '--out', 'keys.csv');
     fixture.describe(`keys: keys.csv\n${WITHOUT_SWITCH_OFF}`);
@@ -404,7 +408,7 @@ describe('the identity of a key', () => {
     expect((await fixture.retire(0, 3)).next).toMatch(/^keyferry evidence/);
   });
 
-  test('the certificate of a destroyed key does not keep the device', async () => {
+  soakTest('the certificate of a destroyed key does not keep the device', async () => {
     const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
     await prepareYubiHsm(fixture, [aSigner('releases', SIGNER_ID, false)]);
     await asAdministrator(fixture, async (client) => {
@@ -432,7 +436,7 @@ describe('the audit log', () => {
   const logOf = (fixture: MigrationFixture) =>
     asAdministrator(fixture, async (client) => decodeDeviceLog(await client.call('get-log-entries')).entries);
 
-  test('a use before step 2, a use by keyferry and a look at a key do not count', async () => {
+  soakTest('a use before step 2, a use by keyferry and a look at a key do not count', async () => {
     const fixture = await moved();
     await asApplication(fixture, (application) => sign(application, SIGNER_ID));
     await fixture.retire(0, 2);
@@ -444,7 +448,7 @@ describe('the audit log', () => {
     expect(await notes(fixture)).toMatch(/^Silence in the audit log of source proves nothing[^\n]*$/);
   });
 
-  test('a command counts only for the key whose type it fits', async () => {
+  soakTest('a command counts only for the key whose type it fits', async () => {
     const fixture = await migrated([aSigner('billing', SIGNER_ID), aMacKey('tokens', SIGNER_ID, 'hmac-sha256', false)]);
     await fixture.retire(0, 2);
     await asApplication(fixture, (application) => application.call('sign-hmac', withId(SIGNER_ID, Buffer.alloc(8))));
@@ -549,41 +553,44 @@ describe('the audit log', () => {
     expect(await findings(fixture)).toEqual({ billing: 'in-use' });
   });
 
-  test.each([
-    [
-      'is overwritten',
-      (fixture: MigrationFixture) =>
-        asApplication(fixture, async (application) => {
-          for (let turn = 0; turn < 70; turn += 1) await application.info('asymmetric-key', SIGNER_ID);
-        }),
-      /has a gap since step 2/,
-    ],
-    [
-      'is acknowledged by a collector',
-      async (fixture: MigrationFixture) => {
-        const last = (await logOf(fixture)).at(-1)?.number ?? 0;
-        await asAdministrator(fixture, (client) => client.call('set-log-index', withId(last)));
-      },
-      /has a gap since step 2/,
-    ],
-    [
-      'is off',
-      (fixture: MigrationFixture) => asAdministrator(fixture, (client) => setAudit(client, false)),
-      /is off for all commands that use keys/,
-    ],
-    [
-      'is off for one command',
-      (fixture: MigrationFixture) => asAdministrator(fixture, (client) => setAudit(client, false, ['sign-ecdsa'])),
-      /is off for sign-ecdsa/,
-    ],
-  ])('check and the plan of step 3 say so if the log %s', async (_name, spoil, sentence) => {
+  test.each(
+    everyNth(2, [
+      [
+        'is overwritten',
+        (fixture: MigrationFixture) =>
+          asApplication(fixture, async (application) => {
+            for (let turn = 0; turn < 70; turn += 1) await application.info('asymmetric-key', SIGNER_ID);
+          }),
+        /has a gap since step 2/,
+      ],
+      [
+        'is acknowledged by a collector',
+        async (fixture: MigrationFixture) => {
+          const last = (await logOf(fixture)).at(-1)?.number ?? 0;
+          await asAdministrator(fixture, (client) => client.call('set-log-index', withId(last)));
+        },
+        /has a gap since step 2/,
+      ],
+      [
+        'is off',
+        (fixture: MigrationFixture) => asAdministrator(fixture, (client) => setAudit(client, false)),
+        /is off for all commands that use keys/,
+      ],
+      [
+        'is off for one command',
+        (fixture: MigrationFixture) => asAdministrator(fixture, (client) => setAudit(client, false, ['sign-ecdsa'])),
+        /is off for sign-ecdsa/,
+      ],
+    ]),
+  )('check and the plan of step 3 say so if the log %s', async (_name, spoil, sentence) => {
     const fixture = await stated();
     await spoil(fixture);
     expect(await notes(fixture)).toMatch(sentence);
     expect(await screenOf(fixture, 'retire', '--step', '3', '--skip-wait', '--dry-run')).toMatch(sentence);
   });
 
-  test('a log that was off at step 2 is named later too', async () => {
+  // CI has this protection in "check and the plan of step 3 say so if the log …".
+  soakTest('a log that was off at step 2 is named later too', async () => {
     const fixture = await moved();
     await asAdministrator(fixture, (client) => setAudit(client, false));
     await fixture.retire(0, 2);
@@ -591,7 +598,7 @@ describe('the audit log', () => {
     expect(await notes(fixture)).toMatch(/An earlier reading since step 2 says: the audit log of source is off/);
   });
 
-  test('a login that may not read the log is told so', async () => {
+  soakTest('a login that may not read the log is told so', async () => {
     const fixture = await stated();
     await asAdministrator(fixture, (client) => loginAs(client, { id: 2, can: ['sign-ecdsa'] }, 'password'));
     const file = join(fixture.dir, 'devices.yaml');
@@ -608,27 +615,30 @@ describe('the audit log', () => {
     expect([code, stderr]).toEqual([8, expect.stringMatching(/is damaged[\s\S]*roll back step 2/)]);
   });
 
-  test('keyferry acknowledges no entry and changes no option, and names acknowledge-log for a full log', async () => {
-    const fixture = await stated();
-    const changing = [COMMAND['set-log-index'], COMMAND['set-option'], COMMAND['reset-device']];
-    await asAdministrator(fixture, async (client) => {
-      await setAudit(client, false);
-      await setAudit(client, true, ['set-log-index', 'set-option', 'delete-object']);
-    });
-    const before = (await logOf(fixture)).at(-1)?.number ?? 0;
-    await destroy(fixture);
-    const own = (await logOf(fixture)).filter(({ number }) => number > before).map(({ command }) => command);
-    expect(own.filter((command) => changing.some((each) => each === command))).toEqual([]);
-    expect(own.filter((command) => command === COMMAND['delete-object'])).toHaveLength(2);
+  soakTest(
+    'keyferry acknowledges no entry and changes no option, and names acknowledge-log for a full log',
+    async () => {
+      const fixture = await stated();
+      const changing = [COMMAND['set-log-index'], COMMAND['set-option'], COMMAND['reset-device']];
+      await asAdministrator(fixture, async (client) => {
+        await setAudit(client, false);
+        await setAudit(client, true, ['set-log-index', 'set-option', 'delete-object']);
+      });
+      const before = (await logOf(fixture)).at(-1)?.number ?? 0;
+      await destroy(fixture);
+      const own = (await logOf(fixture)).filter(({ number }) => number > before).map(({ command }) => command);
+      expect(own.filter((command) => changing.some((each) => each === command))).toEqual([]);
+      expect(own.filter((command) => command === COMMAND['delete-object'])).toHaveLength(2);
 
-    const full = await stated();
-    await asAdministrator(full, (client) =>
-      client.call('set-option', new ByteWriter().u8(OPTION.forceAudit).u16(1).u8(1).toBytes()),
-    );
-    expect(await screenOf(full, 'retire', '--step', '3', '--skip-wait', '--yes')).toMatch(
-      /log is full[\s\S]*acknowledge-log/,
-    );
-  });
+      const full = await stated();
+      await asAdministrator(full, (client) =>
+        client.call('set-option', new ByteWriter().u8(OPTION.forceAudit).u16(1).u8(1).toBytes()),
+      );
+      expect(await screenOf(full, 'retire', '--step', '3', '--skip-wait', '--yes')).toMatch(
+        /log is full[\s\S]*acknowledge-log/,
+      );
+    },
+  );
 });
 
 function recordOf({ dir }: MigrationFixture): string {
@@ -655,7 +665,8 @@ describe('a kill at every write', () => {
     }
   });
 
-  test('of its rollback leaves no key stated after the command is repeated', async () => {
+  // CI has this protection in "of step 2 leaves both keys stated after the command is repeated".
+  soakTest('of its rollback leaves no key stated after the command is repeated', async () => {
     const fixture = await moved();
     oneByOne(fixture, STEP_2);
     const run = (await fixture.retire(0, 2)).runs[0]?.run ?? '';

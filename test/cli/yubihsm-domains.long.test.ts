@@ -7,6 +7,7 @@ import { CAPABILITY_NAMES } from '../../src/adapters/yubihsm/wire/capabilities.t
 import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { aSigner, asAdministrator } from '../support/yubihsm/working-keys.ts';
 import { putLoginKey } from '../support/yubihsm/yubihsm-login-key.ts';
 
@@ -40,7 +41,7 @@ const describe = (fixture: MigrationFixture, more = ''): void =>
     `keyferry: 1\nmigration: leave\nfrom: source\nto: target\ninputs: { ${INPUTS}${more} }\n`,
   );
 
-test.each([true, false])(
+test.each(everyNth(2, [true, false]))(
   'the plan asks for the domains of a key from elsewhere (exportable: %s)',
   async (isExportable) => {
     const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
@@ -57,7 +58,7 @@ test.each([true, false])(
   },
 );
 
-test('a login with one domain is asked nothing', async () => {
+soakTest('a login with one domain is asked nothing', async () => {
   const fixture = await withNarrowLogin('pkcs11', true);
   describe(fixture);
   await fixture.keyferry('migrate', '--yes');
@@ -72,17 +73,20 @@ test('a copy that lacks a domain keeps the old key until that is accepted', asyn
   await fixture.migrate(0);
 });
 
-test('a key outside the domains of the login gets no offer of the input, which would change the other keys', async () => {
-  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm', LOGIN));
-  const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 0b11 };
-  await putLoginKey(join(fixture.dir, 'simulated/target'), rights);
-  const [command, key] = aSigner('web', 1, true);
-  await asAdministrator(fixture, (client) => client.create(command, { ...key, domains: 0b1000 }));
-  describe(fixture);
-  const { code, stdout } = await fixture.keyferry('migrate', '--yes');
-  expect([code, stdout.includes('domains: "1"'), domainsOnTarget(fixture)]).toEqual([3, false, []]);
-  expect(stdout).toMatch(/in\s+domain\s+4/);
-});
+soakTest(
+  'a key outside the domains of the login gets no offer of the input, which would change the other keys',
+  async () => {
+    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm', LOGIN));
+    const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 0b11 };
+    await putLoginKey(join(fixture.dir, 'simulated/target'), rights);
+    const [command, key] = aSigner('web', 1, true);
+    await asAdministrator(fixture, (client) => client.create(command, { ...key, domains: 0b1000 }));
+    describe(fixture);
+    const { code, stdout } = await fixture.keyferry('migrate', '--yes');
+    expect([code, stdout.includes('domains: "1"'), domainsOnTarget(fixture)]).toEqual([3, false, []]);
+    expect(stdout).toMatch(/in\s+domain\s+4/);
+  },
+);
 
 test('a successor that would lack a domain is blocked until that is accepted', async () => {
   const fixture = await withNarrowLogin('yubihsm', false);
@@ -108,7 +112,7 @@ test('a restore by a login without all domains is blocked until their loss is ac
   expect(domainsOnTarget(fixture)).toEqual([1]);
 });
 
-test('the escrow device is asked nothing about a domain that its login lacks', async () => {
+soakTest('the escrow device is asked nothing about a domain that its login lacks', async () => {
   const fixture = await withNarrowLogin('yubihsm', true);
   const devices = simulated('source', 'yubihsm') + simulated('target', 'yubihsm', LOGIN) + simulated('account', 'kms');
   fixture.write('devices.yaml', `devices:\n${devices}`);
@@ -119,7 +123,7 @@ test('the escrow device is asked nothing about a domain that its login lacks', a
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
 });
 
-test('the rehearsal of a login with one domain is asked nothing either', async () => {
+soakTest('the rehearsal of a login with one domain is asked nothing either', async () => {
   const fixture = await withNarrowLogin('pkcs11', true);
   describe(fixture);
   await fixture.json(0, 'rehearse', 'rehearsal');

@@ -8,6 +8,7 @@ import { ByteWriter } from '../../src/adapters/yubihsm/wire/bytes.ts';
 import { CAPABILITY_NAMES } from '../../src/adapters/yubihsm/wire/capabilities.ts';
 import { OBJECT_TYPE } from '../../src/adapters/yubihsm/wire/objects.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { metaContent, opaqueContents, putCertificates, putName, putSigner } from '../support/yubihsm/stored-objects.ts';
 import { aSigner, asAdministrator, WITHOUT_SWITCH_OFF } from '../support/yubihsm/working-keys.ts';
 import type { DeviceClient } from '../support/yubihsm/yubihsm-device-client.ts';
@@ -83,7 +84,7 @@ test('copies and successors get the names in the meta objects, which need no dec
   expect(await namesOnTarget(fixture)).toEqual(names);
 });
 
-test('a meta object of an earlier key, and one that is damaged, stop no move', async () => {
+soakTest('a meta object of an earlier key, and one that is damaged, stop no move', async () => {
   const fixture = newFixture();
   await asAdministrator(fixture, async (client) => {
     await client.create(...aSigner('first', 1));
@@ -116,7 +117,7 @@ async function towardsYubiHsm(settings: string): Promise<MigrationFixture> {
 
 const targetOf = ({ dir }: MigrationFixture) => ({ dir, device: 'target' });
 
-test.each(['put-rsa-wrapped-key', 'put-opaque'])(
+test.each(everyNth(2, ['put-rsa-wrapped-key', 'put-opaque']))(
   'a lost reply to %s leaves one meta object with the sequence of the copy',
   async (command) => {
     // The throw-away key comes first.
@@ -149,7 +150,9 @@ test('a copy without its name keeps the old key until somebody sets the name, or
   await fixture.json(0, 'check');
 });
 
-test('a certificate that has lost its long label keeps the old key, and migrate names it again', async () => {
+// CI has this protection in "a copy without its name keeps the old key until somebody sets the name, or accepts the
+// loss".
+soakTest('a certificate that has lost its long label keeps the old key, and migrate names it again', async () => {
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
   await asAdministrator(fixture, async (client) => {
     await putCertificates(client, 1, (await putSigner(client, 1))[0].raw);
@@ -165,10 +168,12 @@ test('a certificate that has lost its long label keeps the old key, and migrate 
   await fixture.migrate(0);
 });
 
-test.each([
-  ['asym*', 'opaque*'],
-  ['opaque*', 'asym*'],
-])('a restore of %s and then %s reports no success if the name no longer fits its key', async (first, second) => {
+test.each(
+  everyNth(2, [
+    ['asym*', 'opaque*'],
+    ['opaque*', 'asym*'],
+  ]),
+)('a restore of %s and then %s reports no success if the name no longer fits its key', async (first, second) => {
   const devices = simulated('source', 'yubihsm') + simulated('target', 'yubihsm');
   const fixture = new MigrationFixture(devices, { WRAP: randomBytes(32).toString('hex') });
   await asAdministrator(fixture, async (client) => {

@@ -10,7 +10,7 @@ const IN_OWN_PROCESS = [
   '**/*softhsm*',
   '{applications,modules,integration/{modules,properties}}/*',
   '{secrets,manual/commands,cli/{bad-devices,init,rehearse,trials,two-runs},recovery/{handover,kill,lost-journal}}',
-  'integration/**/{benchmark,cms-recipients,command-calls,data-keys-memory,printed-rights,yubihsm-through-connector}',
+  'integration/**/{cms-recipients,command-calls,data-keys-memory,printed-rights,yubihsm-through-connector}',
   // These files listen on a port, or leave calls and connections unfinished.
   'integration/{device-hosts,several-computers,vault}/*',
   'integration/**/{kms-bad-input,kms-foreign,kms-successors,overlapping-calls,pages-in-browser,yubihsm-bad-input}',

@@ -7,6 +7,7 @@ import type { CheckDocument } from '../../src/operations/report/documents.ts';
 import { storeInHsm } from '../sequences/device-keys.ts';
 import { OLD_KEY, screenOf, withListedFiles } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const migrated = preparedOnce(async () => {
   const fixture = await withListedFiles();
@@ -50,14 +51,14 @@ test('names the proofs of a replaced key, by its label or id, and the library re
   expect(await fixture.json(0, 'check')).not.toHaveProperty('explained');
 });
 
-test('says when a comparison rests on a record, because the key is switched off', async () => {
+soakTest('says when a comparison rests on a record, because the key is switched off', async () => {
   const fixture = await migrated();
   expect(answersIn(await explain(fixture, 0, 'payments-0001')).key).toBe('seen');
   for (const step of [1, 2]) await fixture.retire(0, step);
   expect(answersIn(await explain(fixture, 0, 'payments-0001')).key).toBe('recorded-comparison');
 });
 
-test('shows all open needs at once, and then the consent and the statement that meet them', async () => {
+soakTest('shows all open needs at once, and then the consent and the statement that meet them', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'vault'));
   await fixture.fill('payments-', 1);
   await fixture.migrate(4);
@@ -71,7 +72,7 @@ test('shows all open needs at once, and then the consent and the statement that 
   });
 });
 
-test('explains a data object and its decision, while the exit code speaks for the whole device', async () => {
+soakTest('explains a data object and its decision, while the exit code speaks for the whole device', async () => {
   const fixture = await migrated();
   await storeInHsm(join(fixture.dir, 'simulated/source'), 'licence', Buffer.from('some content'));
   expect(answersIn(await explain(fixture, 5, 'licence'))).toEqual({ content: 'only-here' });

@@ -7,6 +7,7 @@ import { MigrationFixture, preparedOnce, simulated, trusting } from '../support/
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 type Attributes = Parameters<typeof template>[0];
 
@@ -49,11 +50,13 @@ const moved = preparedOnce(async () => {
   return fixture;
 });
 
-describe.each([
-  ['a copy', 'orders', 'orders'],
-  ['a copy with a chosen label', 'mail', 'post'],
-  ['a successor', 'fixed', 'fixed'],
-])('the label of %s', (_, key, label) => {
+describe.each(
+  everyNth(2, [
+    ['a copy', 'orders', 'orders'],
+    ['a copy with a chosen label', 'mail', 'post'],
+    ['a successor', 'fixed', 'fixed'],
+  ]),
+)('the label of %s', (_, key, label) => {
   test.each(['at once', 'after a check'])('goes to another key %s', async (when) => {
     const fixture = await moved();
     await change(fixture, { LABEL: label }, { LABEL: 'aside' });

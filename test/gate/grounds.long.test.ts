@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
 import { generateSecret } from '../support/pkcs11/application-keys.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const ELSEWHERE = 'elsewhere: "nothing, says Anna"';
 
@@ -65,14 +66,14 @@ test.each(['migration.yaml', 'keys.csv'])(
   },
 );
 
-test.each(['data', 'deks'])('the overview reports a broken manifest under %s', async (field) => {
+test.each(everyNth(2, ['data', 'deks']))('the overview reports a broken manifest under %s', async (field) => {
   const fixture = await adopted();
   fixture.write('files.csv', 'path,key,algorithm\na,old,aes-kw,one,too,many\n');
   fixture.describe(`${field}: files.csv`);
   expect((await fixture.keyferry('overview')).stdout).toContain('Keep every old key: the manifest has a mistake');
 });
 
-test('the screens, the signed text and the evidence count the same grounds', async () => {
+soakTest('the screens, the signed text and the evidence count the same grounds', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('moved', 2);
   await fixture.fill('replaced', 1, { isExportable: false });

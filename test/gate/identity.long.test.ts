@@ -9,6 +9,7 @@ import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { remove, rename, restore } from '../support/pkcs11/name-accidents.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const FIXED = { attributes: { EXTRACTABLE: false } };
 
@@ -58,17 +59,20 @@ describe('one secret has two names, and one of them is left behind', () => {
     expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
   });
 
-  test.each([0, 3])('the copy of a deleted duplicate does not serve the other name after %i checks', async (checks) => {
-    const fixture = await piloted();
-    fixture.write('keys.csv', 'label,wave\npilot,pilot\ntwin,pilot\norders,rest\n');
-    fixture.describe('keys: keys.csv');
-    await fixture.migrate(0, '--wave', 'pilot');
-    await remove(fixture, 'source', 'twin');
-    fixture.write('keys.csv', 'label,wave\npilot,pilot\norders,rest\n');
-    for (let count = 0; count < checks; count += 1) expect(await needed(fixture)).toEqual(['orders']);
-    expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
-    expect(await fixture.labels('target')).toEqual(['orders', 'pilot', 'twin']);
-  });
+  test.each(everyNth(2, [0, 3]))(
+    'the copy of a deleted duplicate does not serve the other name after %i checks',
+    async (checks) => {
+      const fixture = await piloted();
+      fixture.write('keys.csv', 'label,wave\npilot,pilot\ntwin,pilot\norders,rest\n');
+      fixture.describe('keys: keys.csv');
+      await fixture.migrate(0, '--wave', 'pilot');
+      await remove(fixture, 'source', 'twin');
+      fixture.write('keys.csv', 'label,wave\npilot,pilot\norders,rest\n');
+      for (let count = 0; count < checks; count += 1) expect(await needed(fixture)).toEqual(['orders']);
+      expect(work(await fixture.migrate(0, '--wave', 'rest'))).toEqual({ move: 1 });
+      expect(await fixture.labels('target')).toEqual(['orders', 'pilot', 'twin']);
+    },
+  );
 });
 
 test('a key stays behind after it has swapped its label with a moved key', async () => {

@@ -11,6 +11,7 @@ import { Authority, days, newPair, putCertificate, putPair } from '../support/mi
 import { preparedOnce } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { questionOf, withGate } from './open-gate.ts';
 import { OPEN_NEEDS } from './open-needs.ts';
 import { openedHandover, openHandover, stateOf, TwoSites } from './two-sites.ts';
@@ -192,10 +193,12 @@ test('step 1 restricts the public key of a confirmed pair too', async () => {
   expect(await encrypting()).toEqual([]);
 });
 
-test.each([
-  ['an AES key', handedOver, 'the retirement has switched off encrypt'],
-  ['an RSA pair', withRsaKey, 'changed since'],
-])('after step 1, a backup writes no weaker file for %s, and a handover warns', async (_kind, prepare, warning) => {
+test.each(
+  everyNth(2, [
+    ['an AES key', handedOver, 'the retirement has switched off encrypt'],
+    ['an RSA pair', withRsaKey, 'changed since'],
+  ]),
+)('after step 1, a backup writes no weaker file for %s, and a handover warns', async (_kind, prepare, warning) => {
   const { london, berlin } = await prepare();
   await london.json(0, 'run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=', '--yes');
   const input = `fingerprint=${readFileSync(join(berlin.dir, 'fingerprint.txt'), 'utf8')}`;

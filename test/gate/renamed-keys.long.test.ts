@@ -9,6 +9,7 @@ import { MigrationFixture, preparedOnce, simulated, work } from '../support/migr
 import { generateSecret, onToken } from '../support/pkcs11/application-keys.ts';
 import { makeRsa } from '../support/pkcs11/cryptoki-module.ts';
 import { labelled, rename, restore } from '../support/pkcs11/name-accidents.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const IV = Buffer.alloc(16, 7);
 const LINES = `keys: keys.csv
@@ -44,21 +45,23 @@ const converted = preparedOnce(async () => {
 
 const check = async (fixture: MigrationFixture): Promise<string> => (await fixture.keyferry('check')).stdout;
 
-test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
-  [
-    'the old keys are renamed',
-    (fixture) =>
-      rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' }, inbox: { LABEL: 'c', ID: 'c' } }),
-    '3 renamed keys on source',
-  ],
-  [
-    'the successors are renamed',
-    (fixture) => rename(fixture, 'target', { orders: { LABEL: 'a', ID: 'a' }, inbox: { LABEL: 'c' } }),
-    '2 renamed keys on target',
-  ],
-  ['the old device is restored', (fixture) => restore(fixture, 'source'), '3 keys on source that it had recorded'],
-  ['the new device is restored', (fixture) => restore(fixture, 'target'), '3 keys on target that it had recorded'],
-])('the migration goes on after %s', async (_, accident, note) => {
+test.each<[string, (fixture: MigrationFixture) => unknown, string]>(
+  everyNth(4, [
+    [
+      'the old keys are renamed',
+      (fixture) =>
+        rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' }, inbox: { LABEL: 'c', ID: 'c' } }),
+      '3 renamed keys on source',
+    ],
+    [
+      'the successors are renamed',
+      (fixture) => rename(fixture, 'target', { orders: { LABEL: 'a', ID: 'a' }, inbox: { LABEL: 'c' } }),
+      '2 renamed keys on target',
+    ],
+    ['the old device is restored', (fixture) => restore(fixture, 'source'), '3 keys on source that it had recorded'],
+    ['the new device is restored', (fixture) => restore(fixture, 'target'), '3 keys on target that it had recorded'],
+  ]),
+)('the migration goes on after %s', async (_, accident, note) => {
   const fixture = await converted();
   await accident(fixture);
   const before = await fixture.labels('target');
@@ -72,10 +75,12 @@ test.each<[string, (fixture: MigrationFixture) => unknown, string]>([
   await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
 });
 
-test.each<[string, (fixture: MigrationFixture) => unknown, readonly string[]]>([
-  ['its device is restored', (fixture) => restore(fixture, 'source'), ['--without', 'source']],
-  ['it is renamed', (fixture) => rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' } }), []],
-])('verify --all leaves out no old key after %s', async (_, accident, options) => {
+test.each<[string, (fixture: MigrationFixture) => unknown, readonly string[]]>(
+  everyNth(2, [
+    ['its device is restored', (fixture) => restore(fixture, 'source'), ['--without', 'source']],
+    ['it is renamed', (fixture) => rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' } }), []],
+  ]),
+)('verify --all leaves out no old key after %s', async (_, accident, options) => {
   const fixture = await converted();
   const verify = () => fixture.json(0, 'verify', '--all', ...options);
   const { summary } = await verify();
@@ -149,7 +154,7 @@ test('a file keeps the successor of a deleted key, although a new successor take
   expect(readFileSync(join(fixture.dir, 'files.csv.new'), 'utf8')).toContain('a.enc,aside,');
 });
 
-test('after a rotation by label, a blocked file counts once, and holds up the advice to cut over', async () => {
+soakTest('after a rotation by label, a blocked file counts once, and holds up the advice to cut over', async () => {
   const fixture = await converted();
   await rename(fixture, 'source', { orders: { LABEL: 'orders-2024' } });
   await generateSecret(fixture, 'orders', { attributes: { EXTRACTABLE: false, ID: 'new' } });
@@ -179,7 +184,8 @@ test('without the state directory, a renamed key gets no second copy, and a repl
   expect(await check(fixture)).toMatch(/still needed for 2 of 3 objects/);
 });
 
-test('a key that is renamed on a new YubiHSM gets no second copy, and the mapping follows it', async () => {
+// CI has this protection in "without the state directory, a renamed key gets no second copy, and a replaced one stays".
+soakTest('a key that is renamed on a new YubiHSM gets no second copy, and the mapping follows it', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
   await fixture.fill('payments-', 1, { type: 'ec-p256' });
   fixture.describe('inputs: { without_certificates: true }');

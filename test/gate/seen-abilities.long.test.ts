@@ -13,17 +13,19 @@ import { Authority, newPair, putCertificate, putPair } from '../support/migratio
 import { MigrationFixture, preparedOnce, simulated, waits } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { asAdministrator } from '../support/yubihsm/working-keys.ts';
 import { loginAs } from '../support/yubihsm/yubihsm-device-client.ts';
 import { stateOf } from './two-sites.ts';
 
 const LACKS_PKCS1 = /^exit 5.*old data with rsa-pkcs1;/;
 
-test.each([
-  ['has it', 1, LACKS_PKCS1, LACKS_PKCS1],
-  ['lacks it too', 0, /^exit 0.*opens a sample in each padding/, /^exit 0.*reports that it allows each padding/],
-] as const)('a second YubiHSM lacks PKCS#1 v1.5, and the first one %s', async (_how, onSource, tried, reported) => {
+test.each(
+  everyNth(2, [
+    ['has it', 1, LACKS_PKCS1, LACKS_PKCS1],
+    ['lacks it too', 0, /^exit 0.*opens a sample in each padding/, /^exit 0.*reports that it allows each padding/],
+  ] as const),
+)('a second YubiHSM lacks PKCS#1 v1.5, and the first one %s', async (_how, onSource, tried, reported) => {
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'), {
     WORD: 'a reader',
   });
@@ -149,7 +151,7 @@ const deleteHalf = (state: string, CLASS: number, LABEL: string) =>
     await module.C_DestroyObject(session, handle);
   });
 
-test('the public key of a retired pair moves again after the rollback that the check names', async () => {
+soakTest('the public key of a retired pair moves again after the rollback that the check names', async () => {
   const fixture = await withPair();
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
@@ -175,7 +177,7 @@ test("a partner's public key with the id of a pair counts by itself", async () =
   expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*partner/);
 });
 
-test('a renamed copy gets the certificate that its old key has got since the move', async () => {
+soakTest('a renamed copy gets the certificate that its old key has got since the move', async () => {
   const [fixture, pair] = [new MigrationFixture(), newPair()];
   await fixture.labels('source');
   await putPair(fixture, 'web', pair, true);

@@ -11,6 +11,7 @@ import { editFile, screenOf } from '../support/files/listed-data.ts';
 import { Authority, newPair, putCertificate, putPair } from '../support/migration/certified-keys.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { openedHandover, stateOf, TwoSites } from './two-sites.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna Berg" }';
@@ -98,15 +99,18 @@ test('no command takes a swapped key for the moved one, and the ways on of the s
   await fixture.migrate(0);
 });
 
-test.each(['a certificate', 'no object'])('a swapped key stays if %s shows the former public key', async (hint) => {
-  const fixture = await moved();
-  await swap(fixture);
-  await change(fixture, 'source', CKO.PUBLIC_KEY, 'web', null);
-  const certificate = new Authority('CA').issue('web', PAIR.publicKey);
-  for (const device of hint === 'a certificate' ? ['source', 'target'] : [])
-    await putCertificate(fixture, device, 'web', certificate, 'id');
-  await expectKept(fixture);
-});
+test.each(everyNth(2, ['a certificate', 'no object']))(
+  'a swapped key stays if %s shows the former public key',
+  async (hint) => {
+    const fixture = await moved();
+    await swap(fixture);
+    await change(fixture, 'source', CKO.PUBLIC_KEY, 'web', null);
+    const certificate = new Authority('CA').issue('web', PAIR.publicKey);
+    for (const device of hint === 'a certificate' ? ['source', 'target'] : [])
+      await putCertificate(fixture, device, 'web', certificate, 'id');
+    await expectKept(fixture);
+  },
+);
 
 test('the copy must prove itself too', async () => {
   const fixture = await moved();
@@ -126,7 +130,7 @@ test('a key that was switched off before any step needs a proof, and can give it
   await expectDestruction(fixture);
 });
 
-test("a blocked step records the proof, so that the vendor's tool can switch the key off", async () => {
+soakTest("a blocked step records the proof, so that the vendor's tool can switch the key off", async () => {
   const fixture = await moved();
   const [plain, fixed] = ['simulated/source }', 'simulated/source, capabilities: { switch-off: false } }'];
   editFile(fixture, 'devices.yaml', plain, fixed);
@@ -137,7 +141,7 @@ test("a blocked step records the proof, so that the vendor's tool can switch the
   await expectDestruction(fixture);
 });
 
-test('the proof of step 1 still counts after the public object was deleted', async () => {
+soakTest('the proof of step 1 still counts after the public object was deleted', async () => {
   const fixture = await moved();
   await fixture.retire(0, 1);
   await change(fixture, 'source', CKO.PUBLIC_KEY, 'web', null);
@@ -177,7 +181,7 @@ test('a playbook that only deletes keeps the swapped key, which exists nowhere e
   expect(await screenOf(fixture, 'plan', 'delete.yaml', '--items')).toMatch(/only\s+copy/);
 });
 
-test('a key that only derives gives its proof by ECDH', async () => {
+soakTest('a key that only derives gives its proof by ECDH', async () => {
   const fixture = await withKey();
   await change(fixture, 'source', CKO.PRIVATE_KEY, 'web', { SIGN: false, DERIVE: true });
   await fixture.migrate(0);

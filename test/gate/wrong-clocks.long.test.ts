@@ -7,6 +7,7 @@ import { MigrationFixture, preparedOnce, waits, work } from '../support/migratio
 import { setClock } from '../support/migration/set-clock.ts';
 import { generateSecret } from '../support/pkcs11/application-keys.ts';
 import { remove, rename } from '../support/pkcs11/name-accidents.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const LINES = 'inputs: { elsewhere: "no other data needs it, says Ada" }';
 
@@ -30,30 +31,36 @@ async function expectDestruction(fixture: MigrationFixture, today: number): Prom
   expect(await fixture.labels('source')).toEqual([]);
 }
 
-test.each([365, -365])('a move counts after the rollback of an earlier one on a clock %i days ahead', async (days) => {
-  const fixture = await fresh();
-  const move = runOf(await fixture.migrate(0));
-  setClock(days);
-  await fixture.json(0, 'rollback', move, '--yes');
-  setClock(0);
-  expect(await overview(fixture)).toContain('0 of 1');
-  expect(work(await fixture.migrate(0))).toEqual({ move: 1 });
-  expect(await fixture.migrate(0)).toMatchObject({ stages: [], next: 'keyferry retire --step 1' });
-});
+test.each(everyNth(2, [365, -365]))(
+  'a move counts after the rollback of an earlier one on a clock %i days ahead',
+  async (days) => {
+    const fixture = await fresh();
+    const move = runOf(await fixture.migrate(0));
+    setClock(days);
+    await fixture.json(0, 'rollback', move, '--yes');
+    setClock(0);
+    expect(await overview(fixture)).toContain('0 of 1');
+    expect(work(await fixture.migrate(0))).toEqual({ move: 1 });
+    expect(await fixture.migrate(0)).toMatchObject({ stages: [], next: 'keyferry retire --step 1' });
+  },
+);
 
-test.each([365, -365])('step 2 counts after the rollback of an earlier one on a clock %i days ahead', async (days) => {
-  const fixture = await fresh();
-  await fixture.migrate(0);
-  await fixture.retire(0, 1);
-  const second = runOf(await fixture.retire(0, 2));
-  setClock(days);
-  await fixture.json(0, 'rollback', second, '--yes');
-  setClock(0);
-  await fixture.retire(0, 2);
-  await expectDestruction(fixture, 0);
-});
+test.each(everyNth(2, [365, -365], 1))(
+  'step 2 counts after the rollback of an earlier one on a clock %i days ahead',
+  async (days) => {
+    const fixture = await fresh();
+    await fixture.migrate(0);
+    await fixture.retire(0, 1);
+    const second = runOf(await fixture.retire(0, 2));
+    setClock(days);
+    await fixture.json(0, 'rollback', second, '--yes');
+    setClock(0);
+    await fixture.retire(0, 2);
+    await expectDestruction(fixture, 0);
+  },
+);
 
-test('the steps count after a fast clock and a rename', async () => {
+soakTest('the steps count after a fast clock and a rename', async () => {
   const fixture = await fresh();
   setClock(365);
   await fixture.migrate(0);
@@ -77,15 +84,18 @@ test('a step 2 that is dated after step 1, but before a check, is due again', as
   await expectDestruction(fixture, 40);
 });
 
-test.each(['check', 'verify'])('a lost copy that %s finds on a slow clock outranks the move', async (command) => {
-  const fixture = await fresh();
-  await fixture.migrate(0);
-  await remove(fixture, 'target', 'orders');
-  setClock(-365);
-  expect((await fixture.keyferry(command)).code).toBe(5);
-  setClock(0);
-  expect(await overview(fixture)).toContain('0 of 1');
-});
+test.each(everyNth(2, ['check', 'verify']))(
+  'a lost copy that %s finds on a slow clock outranks the move',
+  async (command) => {
+    const fixture = await fresh();
+    await fixture.migrate(0);
+    await remove(fixture, 'target', 'orders');
+    setClock(-365);
+    expect((await fixture.keyferry(command)).code).toBe(5);
+    setClock(0);
+    expect(await overview(fixture)).toContain('0 of 1');
+  },
+);
 
 test('a single playbook outranks the check of a fast clock, although it reads no facts', async () => {
   const fixture = await fresh();

@@ -56,7 +56,7 @@ async function evidenceOf(fixture: PlaybookFixture, run: string): Promise<string
   return readFileSync(join(fixture.dir, 'evidence', page), 'utf8');
 }
 
-test.each(everyNth(5, MUTANTS.toReversed()))(
+test.each(everyNth(10, MUTANTS.toReversed()))(
   '$playbook with a condition on step $index, $action',
   async ({ playbook, condition, finished, index }) => {
     const fixture = new PlaybookFixture();

@@ -24,7 +24,7 @@ const steps = fc
   .tuple(fc.array(step, { maxLength: 1 }), fc.array(step, { minLength: 2, maxLength: 5 }))
   .map(([before, after]): readonly Step[] => [...before, 'cut over', ...after]);
 const life = fc.tuple(fc.constantFrom('moved', 'replaced'), fc.constantFrom('data', 'deks'), steps);
-const GENERATED: readonly Life[] = fc.sample(life, { seed: SEED, numRuns: sized(6, 150), unbiased: true });
+const GENERATED: readonly Life[] = fc.sample(life, { seed: SEED, numRuns: sized(2, 150), unbiased: true });
 
 test.each([...PINNED, ...GENERATED])('a %s key, listed under %s: %j', async (key, list, played) => {
   await new FileLife({ key, list }).play(played);

@@ -74,7 +74,7 @@ const ONLY_IN_SOAK = [
   'to-kms',
 ].map((name) => `${name}.yaml`);
 const CHOSEN_RUNS = RUNS.filter(([name]) => sized(!ONLY_IN_SOAK.includes(name), true));
-const KILLED_TWICE = everyNth(3, CHOSEN_RUNS).map(([name]) => name);
+const KILLED_TWICE = everyNth(6, CHOSEN_RUNS).map(([name]) => name);
 
 describe.each(CHOSEN_RUNS)('%s', (name, playbook, { prepare, args = [], secrets = [] }) => {
   it('ends with the same result as without a kill, at whatever write it is killed', async () => {

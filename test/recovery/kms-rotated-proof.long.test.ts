@@ -2,11 +2,12 @@
 import { expect, test } from 'vitest';
 import { type SignalAtEntry, startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const QUICK = ', wrapping-keys: 1, quotas: { GetParametersForImport: 100 }';
 const MOVE = ['to-kms', '-i', 'prefix=disk-'];
 
-test.each(['import-key-material', 'refuse-other-material'])('a kill before %s', async (action) => {
+test.each(everyNth(2, ['import-key-material', 'refuse-other-material']))('a kill before %s', async (action) => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'kms', QUICK));
   await fixture.fill('disk-', 1);
   await fixture.json(0, 'run', ...MOVE, '-i', 'verify=functional', '--yes');

@@ -3,14 +3,17 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const [SOURCE, TARGET] = [simulated('source', 'pkcs11'), simulated('target', 'pkcs11')];
 
-test.each([
-  ['is replaced by an empty one', TARGET],
-  ['cannot be opened', '  target: { adapter: pkcs11, driver: pkcs11, module: missing.so, token: new }\n'],
-  ['has left the devices file', ''],
-])('both steps are taken back if the target %s', async (_, target) => {
+test.each(
+  everyNth(3, [
+    ['is replaced by an empty one', TARGET],
+    ['cannot be opened', '  target: { adapter: pkcs11, driver: pkcs11, module: missing.so, token: new }\n'],
+    ['has left the devices file', ''],
+  ]),
+)('both steps are taken back if the target %s', async (_, target) => {
   const fixture = new MigrationFixture();
   await fixture.fill('payments-', 1);
   await fixture.migrate(0);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { MigrationFixture, simulated, work } from '../support/migration/migration-fixture.ts';
 import { atDay, filesUnder } from '../support/playbooks/playbook-fixture.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const STATEMENT = 'elsewhere: "no other data, says Anna Berg"';
 const STATED = `inputs: { ${STATEMENT} }`;
@@ -57,7 +57,7 @@ async function withFiles() {
 }
 
 describe('a key whose retirement has begun', () => {
-  it('is switched on before its lost copy is moved again', async () => {
+  soakTest('is switched on before its lost copy is moved again', async () => {
     const fixture = await migrated({ isExportable: true });
     const steps = [await retireStep(fixture, 1), await retireStep(fixture, 2)].reverse();
     loseTarget(fixture);
@@ -74,7 +74,7 @@ describe('a key whose retirement has begun', () => {
     expect(await followCheck(fixture)).toEqual([step]);
   });
 
-  it('is pointed to its escrow copy if the state directory is lost too', async () => {
+  soakTest('is pointed to its escrow copy if the state directory is lost too', async () => {
     const fixture = new MigrationFixture(
       ['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''),
     );
@@ -108,7 +108,7 @@ describe('a key whose retirement has begun', () => {
     expect(await fixture.labels('target', 'key.encrypt')).toHaveLength(1);
   });
 
-  it('is switched on for a file that joins the manifest', async () => {
+  soakTest('is switched on for a file that joins the manifest', async () => {
     const { fixture, addFile } = await withFiles();
     await retireStep(fixture, 1);
     const step = await retireStep(fixture, 2);
@@ -160,7 +160,7 @@ describe.each(
   });
 });
 
-it.each(['yubihsm', 'vault'])(
+soakTest.each(['yubihsm', 'vault'])(
   'retires a secret key and a key pair to the end after their move to %s',
   async (adapter) => {
     const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', adapter));

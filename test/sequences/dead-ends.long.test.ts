@@ -1,12 +1,13 @@
 /** Small migrations whose screens must lead to the end. */
 import { readFileSync } from 'node:fs';
 import { afterAll, expect, test } from 'vitest';
+import { soakTest } from '../support/runner/sizes.ts';
 import { Player } from './player.ts';
 
 const player = new Player();
 afterAll(() => player.remove());
 
-test('a row names a key of a YubiHSM by its label, although its certificate has the same label', async () => {
+soakTest('a row names a key of a YubiHSM by its label, although its certificate has the same label', async () => {
   const migration = { from: 'yubihsm', to: 'pkcs11', edits: ['edit keys add fixed-ec'] } as const;
   const referee = await player.begin({ keys: ['fixed-ec'], victims: [], recipe: [], migration });
   await player.continue(referee, ['finish']);
@@ -36,7 +37,7 @@ test('the corrected IV of a DEK reaches the new manifest, although the result ha
   expect(referee.truth.files.get('dek')?.inPlace).toEqual(referee.truth.target);
 });
 
-test('between two clusters, migrate prints commands that replace the non-exportable keys', async () => {
+soakTest('between two clusters, migrate prints commands that replace the non-exportable keys', async () => {
   const migration = { from: 'cloudhsm', to: 'cloudhsm', edits: ['edit keys rename fixed-aes'] } as const;
   const referee = await player.begin({ keys: ['fixed-aes', 'bare-ec'], victims: [], recipe: [], migration });
   const { stdout } = await referee.keyferry('home', ['migrate', '--yes']);

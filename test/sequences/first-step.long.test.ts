@@ -5,6 +5,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { CKA, CKK, CKO } from '../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyRecord } from '../../src/primitives/keys/key-record.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { deleteFromHsm, inHsm, makeUnmodifiable, renameHalf, switchOnPublicKey } from './device-keys.ts';
 import { Player } from './player.ts';
 import type { Referee } from './referee.ts';
@@ -58,7 +59,7 @@ describe('step 1 for an RSA key that decrypts', () => {
     expect(await overviewOf(referee)).toContain('retire --step 2');
   });
 
-  it('is not due for ever if somebody deletes the public key after a rollback', async () => {
+  soakTest('is not due for ever if somebody deletes the public key after a rollback', async () => {
     const referee = await migrated();
     await player.continue(referee, ['retire 1', 'rollback retire'], 'rsa');
     await inHsm(referee.fixture.path('source'), async ({ module, session }) => {
@@ -113,11 +114,13 @@ describe('a prefix that selects a private key, but not its public key', () => {
       );
     });
 
-  it.each([
-    { what: 'only decrypts', signs: false, before: [] },
-    { what: 'signs too', signs: true, before: [] },
-    { what: 'had its step 1 rolled back', signs: false, before: ['retire 1', 'rollback retire'] },
-  ])('leaves step 1 due for a key that $what', async ({ signs, before }) => {
+  it.each(
+    everyNth(3, [
+      { what: 'only decrypts', signs: false, before: [] },
+      { what: 'signs too', signs: true, before: [] },
+      { what: 'had its step 1 rolled back', signs: false, before: ['retire 1', 'rollback retire'] },
+    ]),
+  )('leaves step 1 due for a key that $what', async ({ signs, before }) => {
     const referee = await migrated({ signs, label: 'other-pub' });
     await player.continue(referee, before, 'rsa');
     expect(await keyferry(referee, ...STEP_1)).toContain(STILL_ENCRYPTS);
@@ -127,7 +130,7 @@ describe('a prefix that selects a private key, but not its public key', () => {
     await expectStep(referee, 2, 'retire --step 2');
   });
 
-  it.each([
+  soakTest.each([
     { what: 'one public key', change: undefined },
     { what: 'a second public key that has the prefix', change: addPublicKey },
   ])('gets the input that selects it, for a pair with $what', async ({ change }) => {
@@ -143,14 +146,14 @@ describe('a prefix that selects a private key, but not its public key', () => {
     await expectStep(referee, 1, suggested);
   });
 
-  it('counts a later run that selects only the public key', async () => {
+  soakTest('counts a later run that selects only the public key', async () => {
     const referee = await moved();
     await keyferry(referee, ...STEP_1);
     await keyferry(referee, 'run', 'retire-keys-1-stop-encrypting', '-i', 'prefix=other', '--yes');
     await expectStep(referee, 2, 'run retire-keys-2-stop-decrypting');
   });
 
-  it('goes on if the operator skips a public key that is not modifiable', async () => {
+  soakTest('goes on if the operator skips a public key that is not modifiable', async () => {
     const referee = await moved((source) => makeUnmodifiable(source, 'other-pub'));
     await keyferry(referee, ...STEP_1);
     await expectStep(referee, 1, 'run retire-keys-1-stop-encrypting');
@@ -159,7 +162,7 @@ describe('a prefix that selects a private key, but not its public key', () => {
     expect(await keyferry(referee, 'overview')).toContain('Next: keyferry run retire-keys-2-stop-decrypting');
   });
 
-  it('names both runs of step 1 if the key needs a new copy', async () => {
+  soakTest('names both runs of step 1 if the key needs a new copy', async () => {
     const referee = await migrated({ signs: true, label: 'other-pub' });
     await keyferry(referee, ...STEP_1);
     await keyferry(referee, ...STEP_1, ...WITH_PUBLIC_KEYS);

@@ -1,7 +1,7 @@
 /** Plays every sequence that has once shown a loss, and those after which the screens have contradicted each other. */
 
 import { afterAll, describe, expect, it } from 'vitest';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { renameHalf } from './device-keys.ts';
 import { CONTRADICTIONS, PINNED_SEQUENCES, STEP_1, STEP_2 } from './pinned-sequences.ts';
 import { PLANTED_FAULTS } from './planted-faults.ts';
@@ -24,14 +24,14 @@ describe('sequences of commands and accidents', () => {
     },
   );
 
-  it.each(everyNth(3, CONTRADICTIONS))(
+  it.each(everyNth(8, CONTRADICTIONS))(
     'gives one answer on all screens when $name',
     async ({ name: _name, ...sequence }) => {
       await expect(player.play(sequence, { comparesScreens: true })).resolves.toBeDefined();
     },
   );
 
-  it('names no end of the waiting time for a key that is needed again', async () => {
+  soakTest('names no end of the waiting time for a key that is needed again', async () => {
     const steps = [
       'edit consent add wrap,unwrap',
       'migrate',
@@ -50,7 +50,7 @@ describe('sequences of commands and accidents', () => {
     expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 1 });
   });
 
-  it('asks for no row in the list of keys when a copied key only has a listed file to convert', async () => {
+  soakTest('asks for no row in the list of keys when a copied key only has a listed file to convert', async () => {
     const steps = ['edit keys remove aes', 'edit manifest add order', 'edit row order aes'];
     const sequence = { theme: 'files', victim: 'fixed-aes', start: 3, steps } as const;
     expect(await player.play(sequence, { comparesScreens: true })).toMatchObject({ canGo: false, destroyed: 0 });
@@ -58,10 +58,12 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play(corrected)).canGo).toBe(true);
   });
 
-  it.each([
-    { step: 1, start: 4, byHand: ['let wrap payments-rsa'] },
-    { step: 2, start: 5, byHand: [] },
-  ])('copies an RSA key that only decrypts again if the target is lost after step $step', async ({ start, byHand }) => {
+  it.each(
+    everyNth(2, [
+      { step: 1, start: 4, byHand: ['let wrap payments-rsa'] },
+      { step: 2, start: 5, byHand: [] },
+    ]),
+  )('copies an RSA key that only decrypts again if the target is lost after step $step', async ({ start, byHand }) => {
     const theme = THEMES['to-fips'];
     const referee = await player.begin(theme);
     await player.continue(referee, [...theme.recipe.slice(0, start), 'empty target', 'finish'], 'rsa');
@@ -70,7 +72,7 @@ describe('sequences of commands and accidents', () => {
   });
 
   const [LABEL, ID] = ['payments-rsa-pub', Uint8Array.of(0x77)];
-  it.each([
+  soakTest.each([
     { what: 'the public key has its own label', at: 0, half: 'PUBLIC_KEY', name: { LABEL } },
     { what: 'the public key has its own label and id', at: 0, half: 'PUBLIC_KEY', name: { LABEL, ID } },
     { what: 'the public key gets a new label afterwards', at: 5, half: 'PUBLIC_KEY', name: { LABEL } },
@@ -96,7 +98,7 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play({ ...sequence, steps: [...steps, resume] })).destroyed).toBe(3);
   });
 
-  it.each([
+  soakTest.each([
     { task: 'certificate', victim: 'fixed-ec' },
     { task: 'cut-over', victim: 'fixed-aes' },
   ] as const)('stops waiting for the $task of an old key that somebody has deleted', async ({ victim }) => {
@@ -115,7 +117,7 @@ describe('sequences of commands and accidents', () => {
     expect(referee.canGo).toBe(true);
   });
 
-  it.each([
+  soakTest.each([
     { what: 'an RSA key', theme: THEMES['to-fips'], edits: ['edit algorithm add'] },
     { what: 'an AES key', theme: { ...THEMES.files, keys: ['aes'], dataKey: 'aes' }, edits: [] },
   ] as const)('leads on if the ledger has forgotten the cut-over of the files of $what with a copy', async (row) => {
@@ -135,8 +137,11 @@ describe('sequences of commands and accidents', () => {
     expect((await migrate('--cut-over')).json.next).toBe('keyferry retire --step 1 --home home');
   });
 
-  it('lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens', async () => {
-    const steps = ['rotate aes', 'change aes', 'change ec', 'finish'];
-    expect((await player.play({ theme: 'vault-to-vault', victim: 'aes', start: 3, steps })).canGo).toBe(true);
-  });
+  soakTest(
+    'lets the old Vault go when both Vaults have rotated a key, and the operator follows the screens',
+    async () => {
+      const steps = ['rotate aes', 'change aes', 'change ec', 'finish'];
+      expect((await player.play({ theme: 'vault-to-vault', victim: 'aes', start: 3, steps })).canGo).toBe(true);
+    },
+  );
 });

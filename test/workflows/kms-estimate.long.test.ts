@@ -10,7 +10,7 @@ import { keysOn } from '../support/engine/engine-fixture.ts';
 import { changed, planOf, runPlan } from '../support/engine/engine-harness.ts';
 import { type KmsFixture, kmsPlaybook, newKmsFixture, openKmsRoute } from '../support/kms/kms-route-fixture.ts';
 import { expectInKms } from '../support/kms/kms-route-oracle.ts';
-import { sized } from '../support/runner/sizes.ts';
+import { sized, soakTest } from '../support/runner/sizes.ts';
 
 interface VirtualClock extends CallClock {
   /** Returns the same devices, but the clock stands still during each of their calls. */
@@ -112,7 +112,7 @@ async function measure(fixture: KmsFixture, edit?: (text: string) => string, quo
 
 const withoutProof = (text: string): string => changed(text, 'default: re-import', 'default: functional');
 
-it('the estimate for many keys is right within a tenth, and names the quota that limits the run', async () => {
+soakTest('the estimate for many keys is right within a tenth, and names the quota that limits the run', async () => {
   const { count, warning } = sized(
     { count: 150, warning: '150 keys: at least 3 minutes' },
     { count: 1000, warning: '1,000 keys: at least 17 minutes' },
@@ -137,7 +137,7 @@ it('the estimate includes the time for a proof by a second import', async () => 
   expect(warnings.join('\n')).toMatch(/limited by GetParametersForImport/);
 });
 
-it('under the older quota, the run slows down once, uses that quota, and no key fails', async () => {
+soakTest('under the older quota, the run slows down once, uses that quota, and no key fails', async () => {
   const fixture = await newKmsFixture('classic-to-kms', { aes: 30 });
   const before = keysOn(fixture, fixture.source);
   const { seconds, notices } = await measure(fixture, undefined, 0.25);

@@ -19,6 +19,7 @@ import {
   runbookOf,
   runCommands,
 } from '../../support/cloudhsm/runbook-fixture.ts';
+import { soakGroup, soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { errorOf } from '../../support/secrets/canary-refusals.ts';
 import { shipped } from '../../support/secrets/plaintext-fixture.ts';
@@ -80,7 +81,7 @@ const asUser = (user: string): string =>
 const openState = (dir: string): Promise<SimulatedCluster> =>
   openCluster({ stateDir: join(dir, 'state', 'users'), nodes: [], users: [], hsmType: 'unlimited' });
 
-describe('split-wrap-roles', () => {
+soakGroup('split-wrap-roles', () => {
   const ROLES = { owner: 'crypto_user3', wrapper: 'crypto_user5', unwrapper: 'crypto_user4' } as const;
   const DEVICES = Object.fromEntries(Object.entries(ROLES).map(([name, user]) => [name, asUser(user)]));
 
@@ -279,7 +280,8 @@ describe('runbooks for keys in plaintext', () => {
     expect(keys.map(({ exportable }) => exportable)).toEqual([false, false]);
   });
 
-  it('move the same keys as a run of cluster-to-cluster-plaintext', async () => {
+  // CI has this protection in "import the same keys as a run of import-plaintext-key, and none that is extractable".
+  soakTest('move the same keys as a run of cluster-to-cluster-plaintext', async () => {
     const devices = { old: `${CLUSTER}, state: state/old`, new: `${CLUSTER}, state: state/new` };
     const ceremony = aFixture(devices);
     await ceremony.done('simulator', 'fill', 'old', '--count', '2', '--prefix', 'payments-');
@@ -305,7 +307,8 @@ describe('runbooks for keys in plaintext', () => {
   });
 });
 
-describe('classic-to-cloudhsm', () => {
+soakGroup('classic-to-cloudhsm', () => {
+  // CI has this protection in integration/cloudhsm/runbook.long.test.ts.
   it('moves the same keys as a run, including the part on the partition', async () => {
     const devices = {
       classic: 'adapter: luna-classic, driver: simulated, state: state/classic',

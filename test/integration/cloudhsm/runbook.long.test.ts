@@ -8,6 +8,7 @@ import { describe, expect, it } from 'vitest';
 import { type CliResult, lastJson } from '../../support/cli/built-cli.ts';
 import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { playRunbook, runbookOf } from '../../support/cloudhsm/runbook-fixture.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { shipped } from '../../support/secrets/plaintext-fixture.ts';
 
@@ -89,10 +90,12 @@ async function play(fixture: Fixture, part: Part, script: string): Promise<CliRe
 }
 
 describe('a runbook in the consoles', () => {
-  it.each([
-    ['cloudhsm-cli', ['cloudhsm-cli']],
-    ['key_mgmt_util', ['key_mgmt_util', 'cloudhsm-cli']],
-  ])('creates the same keys as a run, with %s', async (asked, tools) => {
+  it.each(
+    everyNth(2, [
+      ['cloudhsm-cli', ['cloudhsm-cli']],
+      ['key_mgmt_util', ['key_mgmt_util', 'cloudhsm-cli']],
+    ]),
+  )('creates the same keys as a run, with %s', async (asked, tools) => {
     const ceremony = await aFilledFixture();
     const automatic = copyOf(ceremony);
     const before = await keysOn(ceremony, 'old');
@@ -166,7 +169,7 @@ describe('a runbook in the consoles', () => {
     expect(await keysOn(fixture, 'new')).toEqual([]);
   });
 
-  it('lists its parts and tools if the command line does not choose them', async () => {
+  soakTest('lists its parts and tools if the command line does not choose them', async () => {
     const fixture = await aFilledFixture();
     await fixture.done('plan', shipped('cluster-to-cluster'), '--out', 'day.plan');
     const several = await fixture.run('runbook', 'day.plan', '--script', 'key_mgmt_util');

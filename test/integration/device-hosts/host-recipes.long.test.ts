@@ -12,6 +12,7 @@ import { PlainModule } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { TokenOracle } from '../../support/modules/token-oracle.ts';
 import { readFences } from '../../support/repository/markdown.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const RECIPES = readFileSync(join(REPOSITORY, 'docs/1-start/devices-file.md'), 'utf8').split(/^## /m);
@@ -95,7 +96,8 @@ test('secret keys move from an old host, and key pairs stay there', async () => 
   expect(await keysOn('target')).toEqual(keys.sort());
 });
 
-test('keys move between two HSMs whose clients are on two hosts', async () => {
+// CI has this protection in "secret keys move from an old host, and key pairs stay there".
+soakTest('keys move between two HSMs whose clients are on two hosts', async () => {
   const recipe = 'HSM clients on other hosts';
   // Only the installed files have other paths here.
   const program = installCli(

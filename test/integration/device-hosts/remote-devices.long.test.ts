@@ -97,7 +97,7 @@ describe('a device on another host', () => {
     expect(readFileSync(join(fixture.dir, 'log'), 'utf8')).toContain('"StrictHostKeyChecking=yes"');
   });
 
-  test('can be written into the devices file by init', async () => {
+  soakTest('can be written into the devices file by init', async () => {
     const fixture = makeFixture();
     const init = (folder: string, ...hosts: string[]) =>
       fixture.run('init', folder, ...hosts.flatMap((host) => ['--host', host]));
@@ -256,7 +256,7 @@ syncBuiltinESMExports();
     expect(stderr).toContain('In the devices file, set HOME in "environment" of this device');
   });
 
-  test('can be surveyed', async () => {
+  soakTest('can be surveyed', async () => {
     const fixture = await filledFixture();
     const { code, stdout } = await fixture.run('survey', 'classic', '--to', 'cluster', '--format', 'json');
     expect(code).toBe(0);

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { opensBackup } from '../../../src/device/names/backup-mark.ts';
 import { FolderFixture, type SecretType } from '../../support/files/folder-fixture.ts';
 import { PlaybookFixture, withTokens } from '../../support/playbooks/playbook-fixture.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const TYPES = ['aes', 'generic-secret'] as const;
 const TRIAL = ['hsm-backup-trial', '-i', 'name=pair'] as const;
@@ -205,7 +205,7 @@ test('a backup blocks if its key pair was deleted, by hand or by a run', async (
   expect(await blocks()).toMatch(/^run \S+ has deleted the key pair "pair"/);
 });
 
-test('a backup goes on with a warning if the device of its key pair cannot be opened', async () => {
+soakTest('a backup goes on with a warning if the device of its key pair cannot be opened', async () => {
   const fixture = await backedUp('aes', 'source');
   fixture.editDevices(
     'driver: simulated, state: state/target',
@@ -229,17 +229,20 @@ test('a pair that is generated for a backup has the mark from the start', async 
   expect((await pairOn(fixture)).map(opensBackup)).toEqual([true, true]);
 });
 
-test.each([TRIAL[0], RESTORE[0]])('%s marks the pair once, and its earlier id still names it', async (playbook) => {
-  const fixture = await backedUp('aes');
-  const [{ id } = { id: '' }] = await pairOn(fixture);
-  await fixture.summaryAt('target', playbook, '-i', `name=${id}`);
-  const marked = (await pairOn(fixture)).map((half) => half.id);
-  expect(marked.map((each) => opensBackup({ id: each }))).toEqual([true, true]);
-  await fixture.summaryAt('target', playbook, '-i', `name=${id}`);
-  expect((await pairOn(fixture)).map((half) => half.id)).toEqual(marked);
-});
+test.each(everyNth(2, [TRIAL[0], RESTORE[0]]))(
+  '%s marks the pair once, and its earlier id still names it',
+  async (playbook) => {
+    const fixture = await backedUp('aes');
+    const [{ id } = { id: '' }] = await pairOn(fixture);
+    await fixture.summaryAt('target', playbook, '-i', `name=${id}`);
+    const marked = (await pairOn(fixture)).map((half) => half.id);
+    expect(marked.map((each) => opensBackup({ id: each }))).toEqual([true, true]);
+    await fixture.summaryAt('target', playbook, '-i', `name=${id}`);
+    expect((await pairOn(fixture)).map((half) => half.id)).toEqual(marked);
+  },
+);
 
-test('a device that cannot change ids tries a backup, and marks only a new pair', async () => {
+soakTest('a device that cannot change ids tries a backup, and marks only a new pair', async () => {
   const fixture = new FolderFixture();
   fixture.editDevices('target: { adapter: pkcs11', 'target: { adapter: cloudhsm');
   await fixture.generate('source', 'aes');

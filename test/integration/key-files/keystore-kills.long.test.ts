@@ -10,7 +10,7 @@ import { type SignalAtEntry, startCli } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
 import { commandsIn } from '../../support/cli/folder-commands.ts';
 import { keystoreFolder } from '../../support/files/keystore-files.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const folder = keystoreFolder();
 const keys = [
@@ -72,13 +72,15 @@ describe.each(everyNth(2, MOMENTS, 1))('to-hsm, killed at call $nth of $action',
   });
 });
 
-it('to-kms, killed during its canary, is rolled back, and nothing is left', async () => {
+// CI has this protection in "is rolled back, and nothing is left".
+soakTest('to-kms, killed during its canary, is rolled back, and nothing is left', async () => {
   const { succeeds } = await killed('to-kms', { action: 'point-alias', nth: 1 });
   await succeeds('rollback', String((await succeeds('status')).run), '--yes');
   expect(await succeeds('status')).toMatchObject({ leftovers: [] });
 });
 
-it('to-kms, killed between a wrapping key and its import, is resumed', async () => {
+// CI has this protection in "is resumed, and a second plan finds every key".
+soakTest('to-kms, killed between a wrapping key and its import, is resumed', async () => {
   const { succeeds, labels } = await killed('to-kms', { action: 'import-key-material', nth: 1 });
   expect(await succeeds('resume')).toMatchObject({ state: 'done', summary: { migrated: 2 }, leftovers: [] });
   expect(await labels()).toHaveLength(2);

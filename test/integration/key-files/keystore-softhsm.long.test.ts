@@ -9,7 +9,7 @@ import { readKeystore } from '../../../src/adapters/keystore/read-keystore.ts';
 import { lastJson, startCli } from '../../support/cli/built-cli.ts';
 import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../support/files/keystore-files.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const KEY_PASSWORD = 'battery-staple-8';
 const folder = keystoreFolder();
@@ -94,7 +94,7 @@ it('the plan blocks an Ed25519 key, which SoftHSM can use but not unwrap', async
   expect((await keyferry('ed.pem', 'plan to-hsm --items')).stdout).toContain('cannot unwrap ed25519 keys');
 });
 
-it('JKS: reads what keytool has converted, and tells the two passwords and damage apart', async () => {
+soakTest('JKS: reads what keytool has converted, and tells the two passwords and damage apart', async () => {
   const passwords = `-srcstorepass ${PASSWORD} -deststorepass ${PASSWORD}`;
   keytool(`-importkeystore -srckeystore legacy.p12 -destkeystore chain.jks -deststoretype JKS ${passwords}`);
   const { entries, certificates } = await open('chain.jks');
@@ -107,7 +107,7 @@ it('JKS: reads what keytool has converted, and tells the two passwords and damag
   await expect(open('chain.jks')).rejects.toThrow('does not match its checksum');
 });
 
-it('JKS: one key under two aliases with their own passwords arrives twice, and Java uses both', async () => {
+soakTest('JKS: one key under two aliases with their own passwords arrives twice, and Java uses both', async () => {
   keytool(
     `-genkeypair -alias one -keyalg EC -dname CN=twin -storetype JKS -keypass ${KEY_PASSWORD} ${store('twins.jks')}`,
   );
@@ -121,7 +121,7 @@ it('JKS: one key under two aliases with their own passwords arrives twice, and J
     expect(keytool(`-certreq -alias ${alias} ${hsm}`, env)).toContain('CERTIFICATE REQUEST');
 });
 
-it('JCEKS: the command in the message converts the file', async () => {
+soakTest('JCEKS: the command in the message converts the file', async () => {
   keytool(`-genseckey -alias des -keyalg DESede -storetype JCEKS -keypass ${PASSWORD} ${store('a.jceks')}`);
   const { stderr } = await keyferry('a.jceks', 'plan to-hsm');
   execSync(/keytool .*/.exec(stderr)?.[0] ?? 'false', { input: `${PASSWORD}\n`.repeat(3), stdio: 'pipe' });

@@ -9,7 +9,7 @@ import { describe, expect, it } from 'vitest';
 import { OBJECT_TYPE } from '../../../src/adapters/yubihsm/wire/objects.ts';
 import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
 import { lastJson } from '../../support/cli/built-cli.ts';
-import { soakTest } from '../../support/runner/sizes.ts';
+import { sized, soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { CanaryFixture } from '../../support/secrets/canary-fixture.ts';
 import { type Canary, CanarySearch, filesBelow } from '../../support/secrets/canary-search.ts';
@@ -132,7 +132,8 @@ describe('keys in plaintext', () => {
 
   it('are only in files with expected names after an export was killed', async () => {
     const fixture = plaintextCanaries();
-    await fixture.run(['simulator', 'fill', 'old', '--count', '40', '--prefix', 'k']);
+    const count = sized(10, 40);
+    await fixture.run(['simulator', 'fill', 'old', '--count', `${count}`, '--prefix', 'k']);
     writeFileSync(
       join(fixture.dir, 'export.yaml'),
       [
@@ -155,9 +156,9 @@ describe('keys in plaintext', () => {
     expect(search.in(fixture.everything(['state', 'out']))).toEqual([]);
     for (const name of readdirSync(join(fixture.dir, 'out'))) expect(name).toMatch(/^k\d{4}\.key(\.keyferry-part)?$/);
     const resumed = await fixture.run(['resume', '--json']);
-    expect(lastJson(resumed), resumed.stderr).toMatchObject({ state: 'done', summary: { migrated: 40 } });
+    expect(lastJson(resumed), resumed.stderr).toMatchObject({ state: 'done', summary: { migrated: count } });
     expect(readdirSync(join(fixture.dir, 'out')).filter((name) => !/^k\d{4}\.key$/.test(name))).toEqual([]);
     expect(search.in(fixture.everything(['state', 'out']))).toEqual([]);
-    expect(search.in(fixture.everything(['state']))).toHaveLength(40);
+    expect(search.in(fixture.everything(['state']))).toHaveLength(count);
   });
 });

@@ -23,6 +23,7 @@ import { expectKmsMigrated, keysInKms, type SeenKmsKey } from '../../support/kms
 import { runKmsRoute } from '../../support/kms/kms-route-runs.ts';
 import { aKey, aKmsService } from '../../support/kms/kms-service-client.ts';
 import { serveBuiltKms } from '../../support/kms/kms-service-served.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const CREDENTIALS = {
   AWS_ACCESS_KEY_ID: 'AKIAIOSFODNN7EXAMPLE',
@@ -78,18 +79,21 @@ const errorOf = ({ stderr }: CliResult): { code: string; message: string; hint: 
 const isOnSource = (fixture: KmsFixture): string[] => keysOn(fixture, fixture.source).map(({ label }) => label);
 
 describe('errors that are known before anything is created', () => {
-  it.each(['aes-128', 'aes-192', 'des3'] as const)('a key type that KMS does not support: %s', async (type) => {
-    const operator = await anOperator({
-      edit: (text) => changed(text, / && key\.type == "aes" && key\.bits == inputs\.aes_bits/, ''),
-    });
-    const devices = await openKmsRoute(operator.fixture);
-    await devices.of('classic').device.fill?.({ count: 1, type, prefix: 'payments-odd-', nonextractableShare: 0 });
-    await devices.close();
-    await expectBlocked(
-      operator,
-      type === 'des3' ? /triple DES has no counterpart/ : new RegExp(`AES-${type.slice(4)}`),
-    );
-  });
+  it.each(everyNth(3, ['aes-128', 'aes-192', 'des3'] as const))(
+    'a key type that KMS does not support: %s',
+    async (type) => {
+      const operator = await anOperator({
+        edit: (text) => changed(text, / && key\.type == "aes" && key\.bits == inputs\.aes_bits/, ''),
+      });
+      const devices = await openKmsRoute(operator.fixture);
+      await devices.of('classic').device.fill?.({ count: 1, type, prefix: 'payments-odd-', nonextractableShare: 0 });
+      await devices.close();
+      await expectBlocked(
+        operator,
+        type === 'des3' ? /triple DES has no counterpart/ : new RegExp(`AES-${type.slice(4)}`),
+      );
+    },
+  );
 
   it('an alias that exists and points to another key', async () => {
     const operator = await anOperator();
@@ -116,29 +120,32 @@ describe('errors that are known before anything is created', () => {
     await expectBlocked(await anOperator({ edit }), /would lock its author out/);
   });
 
-  it('an administrator from another partition than the Region', async () => {
+  soakTest('an administrator from another partition than the Region', async () => {
     const arn = 'arn:aws-cn:iam::123456789012:role/Admin';
     const why = /is of the partition aws-cn, and eu-west-1 is in aws/;
     await expectBlocked(await anOperator(), why, '-i', `administrators=${arn}`);
   });
 
-  it.each(['ListKeys', 'ListResourceTags', 'DescribeKey'])('a caller who may not %s', async (operation) => {
-    const faults: readonly KmsFault[] = [{ operation, kind: 'access-denied' }];
-    const operator = await anOperator({ faults });
-    const run = await operator.keyferry('run', 'playbook.yaml', '--yes');
-    expect(run.code).toBe(3);
-    const plan = await operator.keyferry('plan', 'playbook.yaml');
-    expect(plan.stdout).toMatch(
-      new RegExp(`lost reply could be reconciled on account: the caller lacks kms:${operation}`),
-    );
-    expect(await operator.inKms()).toEqual([]);
-  });
+  it.each(everyNth(3, ['ListKeys', 'ListResourceTags', 'DescribeKey']))(
+    'a caller who may not %s',
+    async (operation) => {
+      const faults: readonly KmsFault[] = [{ operation, kind: 'access-denied' }];
+      const operator = await anOperator({ faults });
+      const run = await operator.keyferry('run', 'playbook.yaml', '--yes');
+      expect(run.code).toBe(3);
+      const plan = await operator.keyferry('plan', 'playbook.yaml');
+      expect(plan.stdout).toMatch(
+        new RegExp(`lost reply could be reconciled on account: the caller lacks kms:${operation}`),
+      );
+      expect(await operator.inKms()).toEqual([]);
+    },
+  );
 });
 
 describe('errors that are known at the first call', () => {
   const endpoint = (url: string, region = 'eu-west-1') => ({ adapter: 'kms', driver: 'aws', region, endpoint: url });
 
-  it('an endpoint of another region', async () => {
+  soakTest('an endpoint of another region', async () => {
     const operator = await anOperator({ account: endpoint('https://kms.us-east-1.amazonaws.com') });
     const plan = await operator.keyferry('plan', 'playbook.yaml');
     expect([plan.code, errorOf(plan).code]).toEqual([2, 'devices-invalid']);
@@ -157,7 +164,7 @@ describe('errors that are known at the first call', () => {
     expect(errorOf(plan).message).toMatch(/region/);
   });
 
-  it.each([200, 404, 503])('an endpoint that answers a web page with %i', async (status) => {
+  it.each(everyNth(3, [200, 404, 503]))('an endpoint that answers a web page with %i', async (status) => {
     const server = createServer((request, response) => {
       request.resume();
       response.writeHead(status, { 'content-type': 'text/html' }).end('<html><h1>Welcome to the intranet</h1></html>');

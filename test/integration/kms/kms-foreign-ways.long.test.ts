@@ -9,6 +9,7 @@ import { foreignFixture } from '../../support/kms/kms-foreign-fixture.ts';
 import { newForeignKey } from '../../support/kms/kms-foreign-keys.ts';
 import { expectMoved, runPlaybook } from '../../support/kms/kms-foreign-run.ts';
 import type { ForeignWays } from '../../support/kms/kms-foreign-ways.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 beforeEach(() => {
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'AKIDTEST');
@@ -30,7 +31,7 @@ const WAYS: readonly (readonly [string, Partial<ForeignWays>])[] = [
 ];
 
 describe('keyferry moves and verifies every type of key, and finds each again, with a service that has', () => {
-  it.each(WAYS)('%s', async (_name, ways) => {
+  it.each(everyNth(3, WAYS))('%s', async (_name, ways) => {
     const keys = [newForeignKey({ description: 'theirs', state: 'Enabled', origin: 'AWS_KMS' }), newForeignKey({})];
     const fixture = await foreignFixture({ ways, keys, source: 'cluster', aes: 1, hmac: 1, pairs: ['rsa', 'P-384'] });
     const labels = ['payments-0001', 'payments-mac-1', 'payments-rsa', 'payments-P-384'];
@@ -44,10 +45,12 @@ describe('keyferry moves and verifies every type of key, and finds each again, w
   });
 });
 
-it.each([
-  ['us-gov-west-1', 'aws-us-gov', 256],
-  ['cn-north-1', 'aws-cn', 128],
-] as const)(
+it.each(
+  everyNth(2, [
+    ['us-gov-west-1', 'aws-us-gov', 256],
+    ['cn-north-1', 'aws-cn', 128],
+  ] as const),
+)(
   'keyferry moves keys to %s, as multi-Region keys, for administrators of its partition',
   async (region, partition, bits) => {
     const keys = { source: 'cluster', aes: 0, labels: ['payments-0001'], bits, hmac: 1 } as const;
@@ -68,7 +71,7 @@ it.each([
   },
 );
 
-it('an expiry date works even if key descriptions lack the expiration model', async () => {
+soakTest('an expiry date works even if key descriptions lack the expiration model', async () => {
   const fixture = await foreignFixture({ ways: { saysExpirationModel: false } });
   const edit = (text: string) => text.replace('default: keep', 'default: 90d');
   expect(await runPlaybook(fixture, edit)).toMatchObject({ code: 0 });

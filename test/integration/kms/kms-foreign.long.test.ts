@@ -9,6 +9,7 @@ import { type ForeignCli, foreignFixture } from '../../support/kms/kms-foreign-f
 import { newForeignKey } from '../../support/kms/kms-foreign-keys.ts';
 import { expectMoved, runPlaybook as run } from '../../support/kms/kms-foreign-run.ts';
 import type { ForeignWays } from '../../support/kms/kms-foreign-ways.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 beforeEach(() => {
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'AKIDTEST');
@@ -49,7 +50,7 @@ const COMMON: readonly (readonly [string, Partial<ForeignWays>])[] = [
 ];
 
 describe('keyferry moves and verifies every type of key, and finds each again, with a service that has', () => {
-  it.each(COMMON)('%s', async (_name, ways) => {
+  it.each(everyNth(2, COMMON))('%s', async (_name, ways) => {
     const keys = [newForeignKey({ description: 'theirs', state: 'Enabled', origin: 'AWS_KMS' }), newForeignKey({})];
     const fixture = await foreignFixture({ ways, keys, source: 'cluster', aes: 1, hmac: 1, pairs: ['rsa', 'P-384'] });
     const labels = ['payments-0001', 'payments-mac-1', 'payments-rsa', 'payments-P-384'];
@@ -122,13 +123,15 @@ describe('a service that accepts any key material', () => {
 });
 
 describe('a service that lacks an operation or a key', () => {
-  it.each([
-    ['ListResourceTags', { unknownOperations: ['ListResourceTags'] }],
-    ['ListResourceTags', { unsupportedOperations: ['ListResourceTags'] }],
-    ['ListAliases', { unknownOperations: ['ListAliases'] }],
-    ['ListAliases', { unsupportedOperations: ['ListAliases'] }],
-    ['ListKeys', { unsupportedOperations: ['ListKeys'] }],
-  ])('blocks the plan, which names the operation: %s', async (operation, ways) => {
+  it.each(
+    everyNth(3, [
+      ['ListResourceTags', { unknownOperations: ['ListResourceTags'] }],
+      ['ListResourceTags', { unsupportedOperations: ['ListResourceTags'] }],
+      ['ListAliases', { unknownOperations: ['ListAliases'] }],
+      ['ListAliases', { unsupportedOperations: ['ListAliases'] }],
+      ['ListKeys', { unsupportedOperations: ['ListKeys'] }],
+    ]),
+  )('blocks the plan, which names the operation: %s', async (operation, ways) => {
     const fixture = await foreignFixture({ ways });
     const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
     expect(planned.code).toBe(3);
@@ -146,7 +149,7 @@ describe('a service that lacks an operation or a key', () => {
     ['with nothing', [404, '']],
   ];
 
-  it.each(LACKING)('blocks the plan if it cannot import keys: %s', async (_name, unknownAnswer) => {
+  it.each(everyNth(2, LACKING))('blocks the plan if it cannot import keys: %s', async (_name, unknownAnswer) => {
     for (const operation of ['GetParametersForImport', 'ImportKeyMaterial', 'ListAliases']) {
       const fixture = await foreignFixture({ aes: 1, ways: { unknownOperations: [operation], unknownAnswer } });
       const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
@@ -155,7 +158,7 @@ describe('a service that lacks an operation or a key', () => {
     }
   });
 
-  it.each(LACKING)(
+  it.each(everyNth(2, LACKING))(
     'fails the run, which names the missing operation and deletes the key: %s',
     async (_name, unknownAnswer) => {
       const fixture = await foreignFixture({ aes: 1, ways: { unknownOperations: ['Encrypt'], unknownAnswer } });
@@ -226,7 +229,7 @@ describe('a service that lacks an operation or a key', () => {
   });
 });
 
-it('a plan reads a large account once, and a run adds only reads for its keys and lost answers', async () => {
+soakTest('a plan reads a large account once, and a run adds only reads for its keys and lost answers', async () => {
   const [theirs, ours, moving] = [150, 150, 12];
   const old = { created: 1_600_000_000 };
   const keys = [
@@ -252,7 +255,7 @@ it('a plan reads a large account once, and a run adds only reads for its keys an
   expect(described).toBeLessThanOrEqual(2 * (theirs + ours) + 20 * moving);
 });
 
-it('after a lost answer, keyferry searches only the new keys if it already knows the others', async () => {
+soakTest('after a lost answer, keyferry searches only the new keys if it already knows the others', async () => {
   const known = Array.from({ length: 200 }, () => newForeignKey({ created: 1_600_000_000 }));
   const fixture = await foreignFixture({ keys: known, aes: 6 });
   fixture.kms.loseAnswer('CreateKey', 3);
@@ -306,7 +309,7 @@ describe('before anything else, keyferry reports an endpoint with', () => {
     ],
   ];
 
-  it.each(ENDPOINTS)('%s', async (name, server, scheme, code, words) => {
+  it.each(everyNth(3, ENDPOINTS))('%s', async (name, server, scheme, code, words) => {
     const fixture = await foreignFixture({ aes: 1 });
     const host = await listening(server());
     fixture.devices(`endpoint: "${scheme}://${host}", timeout: ${name === 'silence' ? '300ms' : '10m'}`);

@@ -5,6 +5,7 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { foreignFixture } from '../../support/kms/kms-foreign-fixture.ts';
 import { newForeignKey } from '../../support/kms/kms-foreign-keys.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 
 beforeEach(() => {
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'AKIDTEST');
@@ -20,7 +21,7 @@ interface PlannedItem {
 }
 
 describe('labels that no alias can have', () => {
-  it('are changed to plain letters, which the plan shows', async () => {
+  soakTest('are changed to plain letters, which the plan shows', async () => {
     const labels = ['payments-Süd 2.0', 'payments-Straße'];
     const fixture = await foreignFixture({ aes: 0, labels });
     const planned = await fixture.keyferry('plan', fixture.playbook(), '--json');
@@ -65,7 +66,7 @@ it('an alias of another key is taken over only on request', async () => {
   expect(fixture.kms.aliases.get('alias/keyferry/payments-0001')).not.toBe(theirs.id);
 });
 
-it('KMS keys get the people, tags and wrapping keys from the inputs', async () => {
+soakTest('KMS keys get the people, tags and wrapping keys from the inputs', async () => {
   const role = (name: string): string => `arn:aws:iam::210987654321:role/${name}`;
   const inputs = [
     `administrators=${role('a')}, ${role('b')}`,

@@ -9,7 +9,7 @@ import { aKmsService } from '../../support/kms/kms-service-client.ts';
 import { aws, serveBuiltKms } from '../../support/kms/kms-service-served.ts';
 import { CertificateAuthority } from '../../support/migration/certificate-authority.ts';
 import { makeToken, PlaybookFixture, REQUESTING, withAccount } from '../../support/playbooks/playbook-fixture.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const TO_KMS = ['--device', 'source=token', '--device', 'target=account'];
 
@@ -146,7 +146,7 @@ describe('successors in KMS', () => {
     expect(stdout).toMatch(/other\.crt.*no private key on account belongs/);
   });
 
-  it('have one usage, and the plan names the other one', async () => {
+  soakTest('have one usage, and the plan names the other one', async () => {
     const fixture = fixtureWith('yubihsm');
     await generate(fixture, 'type: rsa, bits: 2048, label: payments-both, attributes: { sign: true, decrypt: true }');
     expect(await planOf(fixture, 'replace-signing-keys', ...REQUESTING)).toContain('a KMS key has one usage');
@@ -163,7 +163,8 @@ describe('successors in KMS', () => {
     );
   });
 
-  it('replace the keys of a PKCS#11 device, with new names from a list', async () => {
+  // CI has this protection in "replace the secret keys of a YubiHSM once, also from an empty state directory".
+  soakTest('replace the keys of a PKCS#11 device, with new names from a list', async () => {
     const fixture = fixtureWith('pkcs11');
     for (const type of ['des3', 'rsa-2048'])
       await fixture.json(
@@ -190,7 +191,7 @@ describe('successors in KMS', () => {
     await expectRequests(fixture, ['rsa-2048-0001']);
   });
 
-  it('get successors themselves on a device that refuses the inputs for KMS', async () => {
+  soakTest('get successors themselves on a device that refuses the inputs for KMS', async () => {
     const fixture = fixtureWith('pkcs11');
     await fixture.fill('token', 1, 1);
     await replace(fixture, 'replace-keys');

@@ -8,6 +8,7 @@ import { NO_QUOTAS, SETTLED_AT_ONCE } from '../../support/kms/kms-route-files.ts
 import { type Answer, aKmsService, START_MS } from '../../support/kms/kms-service-client.ts';
 import { MigrationFixture, simulated } from '../../support/migration/migration-fixture.ts';
 import { PRINTED_ACCOUNT, printedIamPolicy, printedKeyStatement } from '../../support/repository/printed-policies.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 
 const REPLICA_REGION = 'eu-central-1';
 const ROLES = ['--device', 'cluster=source', '--device', 'account=target'];
@@ -98,7 +99,7 @@ const denial = (Action: string, more: object = {}): object => ({
   ...more,
 });
 
-test('the policies are enough to migrate, check, verify, replicate, rotate and renew', async () => {
+soakTest('the policies are enough to migrate, check, verify, replicate, rotate and renew', async () => {
   const fixture = new PreparedKeys();
   const orders = await fixture.prepare('orders 1-', 'aes-256', { MultiRegion: true });
   const other = await fixture.prepare('other-', 'aes-256');
@@ -161,7 +162,7 @@ test('an alias of the primary key is never taken from another key in the Region 
   expect(await fixture.run('kms-replicate', 'prefix=orders')).toBe(1);
 });
 
-test('a permission that the trial needs is named before the import', async () => {
+soakTest('a permission that the trial needs is named before the import', async () => {
   const fixture = new PreparedKeys();
   const ids = [
     await fixture.prepare('orders-', 'aes-256', fixture.policy(denial('kms:Decrypt'))),
@@ -188,7 +189,7 @@ test('after a failed trial, check says that the material is imported, and migrat
   expect(await fixture.screen('check')).not.toContain('not yet proven');
 });
 
-test('the import of random bytes uses the wrapping key that a policy demands', async () => {
+soakTest('the import of random bytes uses the wrapping key that a policy demands', async () => {
   const fixture = new PreparedKeys();
   const Condition = { StringNotEquals: { 'kms:WrappingKeySpec': 'RSA_3072' } };
   await fixture.prepare('orders-', 'aes-256', fixture.policy(denial('kms:GetParametersForImport', { Condition })));

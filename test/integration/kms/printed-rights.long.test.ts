@@ -12,7 +12,7 @@ import { NO_QUOTAS, SETTLED_AT_ONCE } from '../../support/kms/kms-route-files.ts
 import { simulated, trusting, work } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { PRINTED_ACCOUNT, printedIamPolicy } from '../../support/repository/printed-policies.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakGroup } from '../../support/runner/sizes.ts';
 import { simulatedKeys } from '../../support/secrets/canary-simulated-keys.ts';
 import { VaultServer } from '../../support/vault/vault-server.ts';
 
@@ -140,7 +140,7 @@ describe('the IAM policy', () => {
   );
 });
 
-describe('the Vault policies', () => {
+soakGroup('the Vault policies', () => {
   const server = new VaultServer();
   beforeAll(() => server.start(), 120_000);
   afterAll(() => server.stop());

@@ -12,7 +12,7 @@ import { createSimulatedModule } from '../../../src/simulators/pkcs11/simulated-
 import { filmed, restore } from '../../support/engine/crash-images.ts';
 import { listKeys, openSimulated, refOf } from '../../support/pkcs11/pkcs11-devices.ts';
 import { PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
-import { sized } from '../../support/runner/sizes.ts';
+import { sized, soakTest } from '../../support/runner/sizes.ts';
 
 const KEYS = {
   aes: 'generate-key, with: { type: aes, bits: 128, label: aes',
@@ -106,7 +106,7 @@ test('a run that is killed among its canaries can be resumed or cancelled, and l
   expect(tried).toBeGreaterThan(3);
 }, 600_000);
 
-test('a triple-DES key arrives on a cluster in FIPS mode with a note, and only once', async () => {
+soakTest('a triple-DES key arrives on a cluster in FIPS mode with a note, and only once', async () => {
   const fixture = await fixtureWith(['des3'], 'fips: true');
   expect(JSON.stringify(await fixture.json('plan', 'hsm-to-hsm.yaml'))).toContain('cannot encrypt on target');
   await fixture.run('hsm-to-hsm.yaml', '-i', 'extractable=true');
@@ -135,36 +135,42 @@ test('a key with a certificate moves to a target that stores none only on reques
   await fixture.run('hsm-to-hsm.yaml', '-i', 'without_certificates=true');
 });
 
-test('a key that its device does not wrap is blocked in a backup, and the survey says that nothing replaces it', async () => {
-  const fixture = await fixtureWith([]);
-  const source = await openSimulated(pkcs11, { state: join(fixture.dir, 'source') });
-  const { serial } = await source.describe();
-  await source.close();
-  const module = createSimulatedModule({
-    stateDir: join(fixture.dir, 'source'),
-    personality: { ...GENERIC_PERSONALITY, tokens: GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial })) },
-    cryptoWorkers: 0,
-  });
-  module.C_Initialize();
-  const session = module.C_OpenSession(0n);
-  module.C_Login(session, CKU.USER, '1234');
-  const named = [boolAttribute(CKA.TOKEN, true), textAttribute(CKA.LABEL, 'ssh-ca'), textAttribute(CKA.ID, 'ca')];
-  await module.C_GenerateKeyPair(
-    session,
-    { type: CKM.EC_EDWARDS_KEY_PAIR_GEN },
-    [...named, { type: CKA.EC_PARAMS, value: parametersOf('Ed25519') }],
-    [...named, boolAttribute(CKA.EXTRACTABLE, true), boolAttribute(CKA.SENSITIVE, true)],
-  );
-  await module.close();
-  const survey = async (...to: string[]) =>
-    (await fixture.keyferry('survey', 'source', ...to, '--format', 'csv')).stdout;
-  expect(await survey()).toContain('does not wrap Ed25519 keys');
-  expect(await survey('--to', 'target')).toContain('but target cannot have a new key');
+soakTest(
+  'a key that its device does not wrap is blocked in a backup, and the survey says that nothing replaces it',
+  async () => {
+    const fixture = await fixtureWith([]);
+    const source = await openSimulated(pkcs11, { state: join(fixture.dir, 'source') });
+    const { serial } = await source.describe();
+    await source.close();
+    const module = createSimulatedModule({
+      stateDir: join(fixture.dir, 'source'),
+      personality: {
+        ...GENERIC_PERSONALITY,
+        tokens: GENERIC_PERSONALITY.tokens.map((token) => ({ ...token, serial })),
+      },
+      cryptoWorkers: 0,
+    });
+    module.C_Initialize();
+    const session = module.C_OpenSession(0n);
+    module.C_Login(session, CKU.USER, '1234');
+    const named = [boolAttribute(CKA.TOKEN, true), textAttribute(CKA.LABEL, 'ssh-ca'), textAttribute(CKA.ID, 'ca')];
+    await module.C_GenerateKeyPair(
+      session,
+      { type: CKM.EC_EDWARDS_KEY_PAIR_GEN },
+      [...named, { type: CKA.EC_PARAMS, value: parametersOf('Ed25519') }],
+      [...named, boolAttribute(CKA.EXTRACTABLE, true), boolAttribute(CKA.SENSITIVE, true)],
+    );
+    await module.close();
+    const survey = async (...to: string[]) =>
+      (await fixture.keyferry('survey', 'source', ...to, '--format', 'csv')).stdout;
+    expect(await survey()).toContain('does not wrap Ed25519 keys');
+    expect(await survey('--to', 'target')).toContain('but target cannot have a new key');
 
-  const device = await openSimulated(pkcs11, { state: join(fixture.dir, 'source') });
-  const [record] = await listKeys(device, { classes: ['private'] });
-  const args = { key: record && refOf(record), 'wrapping-key': notYet('key'), mechanism: 'rsa-aes-kwp-sha1' };
-  const findings = await device.preview('wrap-key', [args], null);
-  await device.close();
-  expect(findings).toEqual([[{ level: 'block', reason: 'pkcs11 does not wrap Ed25519 keys' }]]);
-});
+    const device = await openSimulated(pkcs11, { state: join(fixture.dir, 'source') });
+    const [record] = await listKeys(device, { classes: ['private'] });
+    const args = { key: record && refOf(record), 'wrapping-key': notYet('key'), mechanism: 'rsa-aes-kwp-sha1' };
+    const findings = await device.preview('wrap-key', [args], null);
+    await device.close();
+    expect(findings).toEqual([[{ level: 'block', reason: 'pkcs11 does not wrap Ed25519 keys' }]]);
+  },
+);

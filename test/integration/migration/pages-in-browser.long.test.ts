@@ -19,6 +19,7 @@ import { type Browser, startBrowser } from '../../support/journal/browser.ts';
 import { anItem, collect } from '../../support/journal/journal-fixtures.ts';
 import { ledgerAfter, recordedRun } from '../../support/journal/ledger-runs.ts';
 import { aPlanHead, aPlanItem, aRecord, aReportJournal } from '../../support/journal/report-journal.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
 const KEYS = 10_000;
@@ -101,7 +102,7 @@ describe('the report page', () => {
     expect(page.errors).toEqual([]);
   });
 
-  test(
+  soakTest(
     'fits on A4 paper with the problems, the keys that did not move and the lines to sign, but without the list of all keys',
     PATIENCE,
     async () => {
@@ -132,7 +133,7 @@ describe('the report page', () => {
     },
   );
 
-  test('follows a run, keeps the search text, and shows the final report when the run ends', PATIENCE, async () => {
+  soakTest('follows a run, keeps the search text, and shows the final report when the run ends', PATIENCE, async () => {
     const moving = (moved: number) => (record: RunRecord) => ({
       ...record,
       state: 'moving',
@@ -210,7 +211,7 @@ describe('pages with long labels, with text in other scripts and with line break
     'all runs': ofAllRuns,
   };
 
-  test.each(Object.entries(PAGES))(
+  test.each(everyNth(3, Object.entries(PAGES)))(
     'the page of %s cuts nothing off, on a small screen and on paper',
     PATIENCE,
     async (name, write) => {
@@ -238,7 +239,7 @@ describe('pages with long labels, with text in other scripts and with line break
   );
 });
 
-test('all columns of the keys of a whole migration fit into a window of 1,200 pixels', PATIENCE, async () => {
+soakTest('all columns of the keys of a whole migration fit into a window of 1,200 pixels', PATIENCE, async () => {
   const row = {
     Label: 'payments-master-0001',
     Type: 'aes-256',

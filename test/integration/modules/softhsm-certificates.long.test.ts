@@ -12,6 +12,7 @@ import { CertificateAuthority } from '../../support/migration/certificate-author
 import { makeNssToken } from '../../support/modules/nss.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type KeyPlace, visitServer } from '../../support/modules/tls-application.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
@@ -81,7 +82,7 @@ prepare:${step('rsa', 'modulus-bits: 2048')}${step('ec', 'curve: P-256')}
   await certify('first', 'source');
 });
 
-it.each(['soft', 'nss'])('a TLS server uses the certified successors on %s', async (target) => {
+it.each(everyNth(2, ['soft', 'nss']))('a TLS server uses the certified successors on %s', async (target) => {
   const requests = `requests-${target}`;
   mkdirSync(join(dir, requests));
   const stronger = ['-i', `folder=${requests}`, '-i', 'rsa_bits=3072', '-i', 'curve=P-384'];

@@ -19,6 +19,7 @@ import {
 } from '../../support/files/listed-data.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 import { filesUnder, materialsOn } from '../../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 
@@ -111,7 +112,7 @@ test('text that a late application has written with the old IV is in doubt until
   expect(read()).toEqual(text);
 });
 
-test.each([[[]], [['files.csv.new']], [['.keyferry']]])(
+test.each(everyNth(2, [[[]], [['files.csv.new']], [['.keyferry']]]))(
   'a tidied file stays as it is, also without %j',
   async (more) => {
     const { fixture, remove, migrate } = await cutOver();
@@ -133,7 +134,7 @@ test('an original that was copied over its result is known by its digest, and co
   expect(read()).toEqual(content);
 });
 
-test('the screens ask for a new manifest that is behind, and it keeps its mode', async () => {
+soakTest('the screens ask for a new manifest that is behind, and it keeps its mode', async () => {
   const { fixture, content, read } = await cutOver();
   const path = join(fixture.dir, 'files.csv.new');
   fixture.write('files.csv.new', readFile(fixture, 'files.csv'));
@@ -166,7 +167,7 @@ test('a cut-over writes the manifest that had no room, even if no row changes', 
   expect(await migrate()).toMatch(/^exit 0: .*nothing to do.*can go/);
 });
 
-test('one migrate makes good the files that had no room in a paused conversion', async () => {
+soakTest('one migrate makes good the files that had no room in a paused conversion', async () => {
   const fixture = await withListedFiles();
   const stopped = await withoutRoomFor('.reencrypted.keyferry-part', () => fixture.migrate(1, ...ALL));
   expect(stopped.state).toBe('paused');
@@ -180,7 +181,7 @@ test('a cut-over from another state directory counts', async () => {
   expect((await fixture.migrate(0, '--cut-over')).next).toBe('keyferry retire --step 1');
 });
 
-test('one migrate finishes a killed conversion whose files have got new times', async () => {
+soakTest('one migrate finishes a killed conversion whose files have got new times', async () => {
   const fixture = await withListedFiles();
   await fixture.migrate(4);
   const signals = [{ signal: 'SIGKILL', kind: 'intent', nth: 1 }] as const;
@@ -209,7 +210,7 @@ test('a rewritten DEK that no device can try leaves the list', async () => {
   expect(readFile(fixture, 'deks.csv.new')).toEqual(rows);
 });
 
-test('an original that has got its name back is converted again at once', async () => {
+soakTest('an original that has got its name back is converted again at once', async () => {
   const { fixture, content, read, remove, migrate } = await cutOver();
   remove('a.reencrypted.json');
   renameSync(join(fixture.dir, 'a.original'), join(fixture.dir, 'a'));

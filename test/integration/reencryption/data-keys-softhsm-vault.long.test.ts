@@ -8,6 +8,7 @@ import { DekFixture } from '../../support/files/kek-fixture.ts';
 import { work } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { TokenOracle } from '../../support/modules/token-oracle.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { VaultServer } from '../../support/vault/vault-server.ts';
 
 const server = new VaultServer();
@@ -79,7 +80,9 @@ test('the program vault opens every data key that migrate has taken from SoftHSM
   expect(fixture.leaks()).toEqual([]);
 });
 
-test('old transit keys open their data keys of every version, also with RSA and with associated data', async () => {
+// CI has this protection in "the program vault opens every data key that migrate has taken from SoftHSM, and they open
+// their data".
+soakTest('old transit keys open their data keys of every version, also with RSA and with associated data', async () => {
   const [source, target] = [await aMount('source', 'old'), await aMount('target', 'new')];
   const env = { SOURCE: source.token, TARGET: target.token };
   const fixture = new DekFixture(source.entry + target.entry, env);

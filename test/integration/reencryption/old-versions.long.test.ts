@@ -7,6 +7,7 @@ import { editFile, readFile, STATED, screenOf } from '../../support/files/listed
 import { addLosses } from '../../support/migration/accepted-results.ts';
 import { MigrationFixture, waits } from '../../support/migration/migration-fixture.ts';
 import { materialsOn } from '../../support/playbooks/playbook-fixture.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
 const [FIRST, SECOND] = ['kek-0001', 'kek-0002'];
@@ -71,7 +72,7 @@ test('a row with the wrong KEK keeps the right one, also without the state direc
   expect(await project.neededKeys()).toEqual([FIRST, SECOND]);
 });
 
-test('a corrected row with its digest lets both KEKs go', async () => {
+soakTest('a corrected row with its digest lets both KEKs go', async () => {
   const project = await Project.with('deks: deks.csv');
   const dataKey = randomBytes(32);
   const row = project.encrypt('a.dek', dataKey, { key: SECOND, algorithm: 'aes-cbc-nopad' });
@@ -137,7 +138,7 @@ test('a consent covers no other key and no later conversion, and leads to the de
   expect(await project.labels('source')).toEqual([]);
 });
 
-test('after single playbooks, the consent is given on the command line', async () => {
+soakTest('after single playbooks, the consent is given on the command line', async () => {
   const project = await Project.with('');
   project.remove('migration.yaml');
   project.write('files.csv', `${HEADING}${project.encrypt('a', randomBytes(500))}\n`);
@@ -169,21 +170,24 @@ test('files that share an IV wait for a decision before their cut-over', async (
   expect([project.decrypt('a', 'files.csv'), project.decrypt('b', 'files.csv')]).toEqual([TEXT, TEXT]);
 });
 
-test('the rollback of a cut-over names a manifest in Windows-1252, and finishes once it is saved again', async () => {
-  const project = await Project.with('data: files.csv');
-  const manifest = `${HEADING.trim()},team\n${project.encrypt('a.enc', TEXT)}${hash('sha256', TEXT)},Zürich\n`;
-  const original = readFile(project, 'a.enc');
-  project.write('files.csv', manifest);
-  await project.migrate(0, ...ALL);
-  const { run } = await project.json<{ run: string }>(0, 'status');
-  project.write('files.csv', Buffer.from(manifest, 'latin1'));
-  expect(await screenOf(project, 'rollback', run, '--yes')).toMatch(/^exit 2.*line 2.*save it as "CSV UTF-8"/);
-  project.write('files.csv', manifest);
-  await project.json(0, 'rollback', run, '--yes');
-  expect(readFile(project, 'a.enc')).toEqual(original);
-});
+soakTest(
+  'the rollback of a cut-over names a manifest in Windows-1252, and finishes once it is saved again',
+  async () => {
+    const project = await Project.with('data: files.csv');
+    const manifest = `${HEADING.trim()},team\n${project.encrypt('a.enc', TEXT)}${hash('sha256', TEXT)},Zürich\n`;
+    const original = readFile(project, 'a.enc');
+    project.write('files.csv', manifest);
+    await project.migrate(0, ...ALL);
+    const { run } = await project.json<{ run: string }>(0, 'status');
+    project.write('files.csv', Buffer.from(manifest, 'latin1'));
+    expect(await screenOf(project, 'rollback', run, '--yes')).toMatch(/^exit 2.*line 2.*save it as "CSV UTF-8"/);
+    project.write('files.csv', manifest);
+    await project.json(0, 'rollback', run, '--yes');
+    expect(readFile(project, 'a.enc')).toEqual(original);
+  },
+);
 
-test('data keys that keep their shared IV need no decision', async () => {
+soakTest('data keys that keep their shared IV need no decision', async () => {
   const project = await Project.with('deks: deks.csv');
   const [iv, dataKey] = [randomBytes(16), randomBytes(32)];
   const rows = ['a', 'b'].map((name) => `${project.encrypt(name, dataKey, { iv })}${hash('sha256', dataKey)}\n`);

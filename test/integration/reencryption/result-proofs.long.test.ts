@@ -9,6 +9,7 @@ import { expect, it } from 'vitest';
 import { unwrapKw, wrapKw } from '../../../src/primitives/keys/aes-key-wrap.ts';
 import { type EncryptedFiles, sha256 } from '../../support/files/encrypted-files.ts';
 import { filesUnder, PlaybookFixture, REENCRYPTING } from '../../support/playbooks/playbook-fixture.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 
 const COMMITTING = ['-i', 'manifest=files.csv'];
 const KEY = 'payments-0001';
@@ -113,7 +114,7 @@ it('the devices open data keys inside to prove them', async () => {
   expect(await reasons(fixture)).toEqual({ wrapped: expect.stringContaining('its result cannot be used') });
 });
 
-it('the devices of the new keys are found by their serial numbers, and no others are opened', async () => {
+soakTest('the devices of the new keys are found by their serial numbers, and no others are opened', async () => {
   const { fixture, files } = await aFixture();
   addFiles(files);
   await fixture.run('reencrypt-data.yaml', ...REENCRYPTING);

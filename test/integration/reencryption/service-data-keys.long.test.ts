@@ -116,11 +116,14 @@ soakTest('data keys go from a YubiHSM to successors on a PKCS#11 device, also un
   expect(fixture.leaks()).toEqual([]);
 });
 
-test('a key pair on a PKCS#11 device is retired when its data keys are under its successor in AWS KMS', async () => {
-  const fixture = new SimulatedDeks('pkcs11', 'kms');
-  fixture.write(
-    'make.yaml',
-    `keyferry: 1
+// CI has this protection in "migrate takes the data keys under every algorithm of a YubiHSM to successors in AWS KMS".
+soakTest(
+  'a key pair on a PKCS#11 device is retired when its data keys are under its successor in AWS KMS',
+  async () => {
+    const fixture = new SimulatedDeks('pkcs11', 'kms');
+    fixture.write(
+      'make.yaml',
+      `keyferry: 1
 playbook: make
 devices: { source: pkcs11 }
 prepare:
@@ -128,23 +131,24 @@ prepare:
   - { id: public, do: source.export-public-key, with: { key: "\${{ steps.pair.private_key }}" } }
   - { do: file.write, with: { path: kek.pem, data: "\${{ steps.public.pem }}" } }
 `,
-  );
-  await fixture.json(0, 'run', 'make.yaml', '--yes');
-  fixture.add({ path: 'a.key', key: 'kek', algorithm: 'rsa-oaep-sha256' }, (dataKey) =>
-    publicEncrypt({ key: fixture.read('kek.pem'), oaepHash: 'sha256' }, dataKey),
-  );
-  fixture.describe(`deks: deks.csv\n${STATEMENT.replace(' }', ', allow_lost: "sign,unwrap" }')}`);
-  await fixture.migrate(4, '--allow-plaintext');
-  expect(await fixture.json(4, 'retire', '--step', '1', '--yes')).toMatchObject({ standing: { stillNeeded: 1 } });
-  await fixture.migrate(0, '--cut-over');
-  expect(await fixture.opened()).toEqual(fixture.dataKeys);
-  await fixture.json(0, 'retire', '--step', '1', '--yes');
-  expect(await fixture.json(0, 'retire', '--step', '2', '--yes')).toMatchObject({
-    state: 'done',
-    stages: [{ summary: { move: 1 } }],
-  });
-  expect(await textOf(fixture, 'check')).toContain('source can go');
-});
+    );
+    await fixture.json(0, 'run', 'make.yaml', '--yes');
+    fixture.add({ path: 'a.key', key: 'kek', algorithm: 'rsa-oaep-sha256' }, (dataKey) =>
+      publicEncrypt({ key: fixture.read('kek.pem'), oaepHash: 'sha256' }, dataKey),
+    );
+    fixture.describe(`deks: deks.csv\n${STATEMENT.replace(' }', ', allow_lost: "sign,unwrap" }')}`);
+    await fixture.migrate(4, '--allow-plaintext');
+    expect(await fixture.json(4, 'retire', '--step', '1', '--yes')).toMatchObject({ standing: { stillNeeded: 1 } });
+    await fixture.migrate(0, '--cut-over');
+    expect(await fixture.opened()).toEqual(fixture.dataKeys);
+    await fixture.json(0, 'retire', '--step', '1', '--yes');
+    expect(await fixture.json(0, 'retire', '--step', '2', '--yes')).toMatchObject({
+      state: 'done',
+      stages: [{ summary: { move: 1 } }],
+    });
+    expect(await textOf(fixture, 'check')).toContain('source can go');
+  },
+);
 
 test('a result is not put in place if another key has taken the name of the new one', async () => {
   const fixture = betweenVaults(1);
@@ -196,7 +200,7 @@ function adderOf(fixture: SimulatedDeks): (path: string, number?: number) => voi
     );
 }
 
-test('a wave takes only its own data keys, needs no plaintext, and goes on in a copy of the project', async () => {
+soakTest('a wave takes only its own data keys, needs no plaintext, and goes on in a copy of the project', async () => {
   const fixture = new SimulatedDeks('pkcs11', 'pkcs11');
   await fixture.fill('kek-', 2, { isExportable: false });
   const add = adderOf(fixture);
@@ -218,7 +222,7 @@ test('a wave takes only its own data keys, needs no plaintext, and goes on in a 
   await copy.migrate(0, '--wave', 'two', '--cut-over');
 });
 
-test('between PKCS#11 devices, the files of both manifests are put in place together', async () => {
+soakTest('between PKCS#11 devices, the files of both manifests are put in place together', async () => {
   const fixture = new SimulatedDeks('pkcs11', 'pkcs11');
   await fixture.fill('kek-', 1, { isExportable: false });
   const add = adderOf(fixture);

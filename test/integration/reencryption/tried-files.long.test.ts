@@ -20,6 +20,7 @@ import {
 } from '../../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../../support/migration/migration-fixture.ts';
 import { materialsOn } from '../../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { objectHistory } from '../../support/secrets/canary-device-state.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
@@ -66,10 +67,12 @@ async function convertWith(fixture: MigrationFixture, algorithm: string): Promis
   });
 }
 
-test.each([
-  ['moved', true],
-  ['replaced', false],
-])('a DEK under PKCS#1 v1.5 reaches a FIPS cluster under OAEP with a %s KEK', async (_how, isExportable) => {
+test.each(
+  everyNth(2, [
+    ['moved', true],
+    ['replaced', false],
+  ]),
+)('a DEK under PKCS#1 v1.5 reaches a FIPS cluster under OAEP with a %s KEK', async (_how, isExportable) => {
   const fixture = await withRsaKek(isExportable);
   const dataKey = listPkcs1Key(fixture);
   const screen = await screenOf(fixture, 'migrate', '--yes');
@@ -93,11 +96,14 @@ test('a moved RSA key needs a statement for a lost padding, and a DEK that is li
   expect(await convertWith(fixture, 'rsa-oaep-sha256')).toEqual([dataKey]);
 });
 
-test.each(['pkcs11', 'yubihsm'])('an RSA key needs no statement on a %s device with all paddings', async (adapter) => {
-  const fixture = await withRsaKek(true, simulated('target', adapter));
-  fixture.describe('inputs: { allow_lost: unwrap }');
-  expect((await fixture.migrate(0, '--allow-plaintext')).check?.canGo).toBe(true);
-});
+soakTest.each(['pkcs11', 'yubihsm'])(
+  'an RSA key needs no statement on a %s device with all paddings',
+  async (adapter) => {
+    const fixture = await withRsaKek(true, simulated('target', adapter));
+    fixture.describe('inputs: { allow_lost: unwrap }');
+    expect((await fixture.migrate(0, '--allow-plaintext')).check?.canGo).toBe(true);
+  },
+);
 
 test('an unconverted file under a moved key is proven by a sample, which leaves nothing on a device', async () => {
   const fixture = await withRsaKek(true, simulated('target', 'pkcs11'));

@@ -14,6 +14,7 @@ import {
   successorOf,
 } from '../../support/migration/certified-keys.ts';
 import { MigrationFixture, simulated, waits } from '../../support/migration/migration-fixture.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const authority = new Authority('Example CA');
 const inputs = (more = '') => `inputs: { elsewhere: "no other data, says Anna Berg", ${more} }`;
@@ -52,7 +53,8 @@ test('a successor whose certificate lies in the folder', async () => {
   await destroy(fixture);
 });
 
-test('a copy whose certificate lies in the folder', async () => {
+// CI has this protection in "a successor whose certificate lies in the folder".
+soakTest('a copy whose certificate lies in the folder', async () => {
   const { fixture } = await withCertifiedKey('cloudhsm', true);
   fixture.describe(inputs('without_certificates: true'));
   await fixture.migrate(0);
@@ -63,7 +65,7 @@ test('a copy whose certificate lies in the folder', async () => {
   await destroy(fixture);
 });
 
-test.each(['before', 'after'])('a key that was renewed %s its move to Vault', async (time) => {
+test.each(everyNth(2, ['before', 'after']))('a key that was renewed %s its move to Vault', async (time) => {
   const { fixture, renew } = await withCertifiedKey('vault', true);
   fixture.describe(inputs());
   if (time === 'after') await fixture.migrate(0);
@@ -73,7 +75,8 @@ test.each(['before', 'after'])('a key that was renewed %s its move to Vault', as
   await destroy(fixture);
 });
 
-test('a key in AWS KMS whose escrow device stores no certificates either', async () => {
+// CI has this protection in "a successor whose certificate lies in the folder".
+soakTest('a key in AWS KMS whose escrow device stores no certificates either', async () => {
   const { fixture } = await withCertifiedKey('kms', true);
   fixture.describe(`escrow: spare\n${inputs('without_certificates: true')}`);
   await fixture.migrate(0);
@@ -81,7 +84,7 @@ test('a key in AWS KMS whose escrow device stores no certificates either', async
   await destroy(fixture);
 });
 
-test('a step that comes too early exits with 4, and a finished one with 0', async () => {
+soakTest('a step that comes too early exits with 4, and a finished one with 0', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('orders-', 1);
   fixture.describe(inputs());
@@ -121,7 +124,7 @@ test("a key that is left behind does not decide about a partner's certificate wi
   expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*partner/);
 });
 
-test('a row under leave is no new decision after it has lost its type', async () => {
+soakTest('a row under leave is no new decision after it has lost its type', async () => {
   const fixture = new MigrationFixture();
   const leave = (type: string) =>
     fixture.write('leave.csv', `label,type,by,reason\nold-0001,${type},Anna,a test key\n`);
@@ -136,7 +139,7 @@ test('a row under leave is no new decision after it has lost its type', async ()
   await fixture.json(5, 'check');
 });
 
-test('the rollback of a run that has only added certificates calls no copy deleted', async () => {
+soakTest('the rollback of a run that has only added certificates calls no copy deleted', async () => {
   const { fixture } = await withCertifiedKey('pkcs11', true);
   await fixture.migrate(4, '-i', 'without_certificates=true');
   const [stage] = (await fixture.migrate(0)).stages;

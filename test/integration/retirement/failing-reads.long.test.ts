@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { makeToken, PlaybookFixture, withAccount, withTokens } from '../../support/playbooks/playbook-fixture.ts';
-import { sized } from '../../support/runner/sizes.ts';
+import { sized, soakTest } from '../../support/runner/sizes.ts';
 
 interface ListedKey {
   readonly label: string;
@@ -55,7 +55,8 @@ const YUBIHSM_READS = [
   ...['get-log-entries', 'export-wrapped', 'encrypt-ecb', 'sign-hmac'],
 ];
 
-test('keys leave a YubiHSM and arrive on another one', async () => {
+// CI has this protection in "keys arrive in KMS, and a second run finds each of them".
+soakTest('keys leave a YubiHSM and arrive on another one', async () => {
   const count = sized(8, 100);
   const fixture = new PlaybookFixture();
   withTokens(fixture);

@@ -35,6 +35,7 @@ import {
 import { aHead, planItems } from '../../support/journal/journal-fixtures.ts';
 import { people } from '../../support/migration/approval-people.ts';
 import { keyName } from '../../support/migration/simulated-migration.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 let server: PostgresServer;
@@ -128,7 +129,7 @@ describe('a run that waits for an approval on one computer', () => {
     await expectWhole(fixture);
   });
 
-  test('can be cancelled on another computer', async () => {
+  soakTest('can be cancelled on another computer', async () => {
     const { fixture, running, other } = await untilWaiting();
     expect(lastJson(await succeeded(other.run('cancel', '--yes')))).toMatchObject({ cancel: 'requested' });
     expect(lastJson(await running.result)).toMatchObject({ state: 'cancelled', leftovers: [] });
@@ -191,7 +192,7 @@ test('a machine takes only as many keys as it can move in a few seconds, so that
   expect(journal.counts().pending).toBe(1_000);
 });
 
-test('a run waits while the disk of the database is full', async () => {
+soakTest('a run waits while the disk of the database is full', async () => {
   const fixture = await aFixture(LONG);
   const running = fixture.host('first').start(RUN, [{ signal: 'SIGSTOP', kind: 'item', nth: 3 }]);
   await untilStopped(running);
@@ -211,7 +212,8 @@ test('a run waits while the disk of the database is full', async () => {
   await expectWhole(fixture);
 });
 
-test('a database that was restored from an older backup gets the last entries back', async () => {
+// CI has this protection in integration/several-computers/shared-journal.long.test.ts.
+soakTest('a database that was restored from an older backup gets the last entries back', async () => {
   await restoreDuringRun(await aFixture(LONG), [
     'DELETE FROM keyferry.entries WHERE seq > $1',
     'UPDATE keyferry.runs SET last_seq = $1',

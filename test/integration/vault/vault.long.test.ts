@@ -19,7 +19,7 @@ import { KnownToken, P256, TOKEN_PIN } from '../../support/kms/kms-route-softhsm
 import { CertificateAuthority } from '../../support/migration/certificate-authority.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
-import { soakTest } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { playChains } from '../../support/vault/vault-chains.ts';
 import { NOT_FOR_VAULT, openVault } from '../../support/vault/vault-devices.ts';
 import { type Data, type Interceptor, VaultServer } from '../../support/vault/vault-server.ts';
@@ -303,7 +303,7 @@ describe('from Vault to Vault', () => {
     });
   });
 
-  test('the plan names versions that are hidden or trimmed, and keys that only Vault has', async () => {
+  soakTest('the plan names versions that are hidden or trimmed, and keys that only Vault has', async () => {
     for (const name of ['c-hidden', 'c-trimmed', 'c-decrypting']) await oldKey(name, {});
     await oldKey('c-derived', { derived: true }, 'encrypt', 1);
     await server.call('POST', 'old/keys/c-hidden/config', { min_decryption_version: 2 });
@@ -387,7 +387,7 @@ describe('a key that an application creates under the same name', () => {
     expect(await opens(`${command}-0001`, sealed)).toBe(true);
   });
 
-  test.each(['to-vault', 'vault-to-vault'])(
+  test.each(everyNth(2, ['to-vault', 'vault-to-vault']))(
     'is not deleted by a rollback of %s that has lost the reply to its deletion',
     async (playbook) => {
       const name = `g-${playbook}`;
@@ -555,7 +555,7 @@ describe('the connection', () => {
     await expect(openVault('https', values, 'wrong-secret-id')).rejects.toMatchObject({ code: 'credentials-refused' });
   });
 
-  test('needs one login for a whole migrate, so a secret id that works once is enough', async () => {
+  soakTest('needs one login for a whole migrate, so a secret id that works once is enough', async () => {
     await server.call('POST', 'sys/auth/once', { type: 'approle' });
     await server.call('POST', 'auth/once/role/ferry', { token_policies: ['target-transit'], secret_id_num_uses: 1 });
     const { role_id: roleId } = await server.call('GET', 'auth/once/role/ferry/role-id');
@@ -592,7 +592,8 @@ describe('certificate chains', () => {
     await playChains({ fixture: new Fixture({}), files, mount, isSimulated: false, chainOf });
   });
 
-  test('move from Vault to Vault with their versions, also if the reply to a chain is lost', async () => {
+  // CI has this protection in "move into Vault and out again, and check counts them".
+  soakTest('move from Vault to Vault with their versions, also if the reply to a chain is lost', async () => {
     await server.call('POST', 'old/keys/signer', { type: 'ecdsa-p256', exportable: true });
     for (const _rotation of [2, 3]) await server.call('POST', 'old/keys/signer/rotate', {});
     const { keys } = await server.call('GET', 'old/keys/signer');

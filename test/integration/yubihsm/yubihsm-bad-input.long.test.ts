@@ -13,6 +13,7 @@ import { serveConnector } from '../../../src/simulators/yubihsm/connector-server
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { type CliResult, lastJson, REPOSITORY } from '../../support/cli/built-cli.ts';
 import { runCli } from '../../support/cli/cli-in-process.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { DeviceClient } from '../../support/yubihsm/yubihsm-device-client.ts';
 
@@ -86,7 +87,7 @@ it('a wrong password is reported and not tried twice, and its half-open session 
   expect(await sessions(PLACES)).toHaveLength(PLACES);
 });
 
-it('a device without a free session is reported as busy, and works again when one is free', async () => {
+soakTest('a device without a free session is reported as busy, and works again when one is free', async () => {
   const { settings, sessions } = await servedDevice();
   const [first] = await sessions(PLACES);
   const fixture = aFixture(settings, { PASSWORD: 'password' });
@@ -144,7 +145,7 @@ it('an id that is already in use is reported before anything is created', async 
   expect(keys.map(({ label }: { label: string }) => label)).not.toContain('payments-aes');
 });
 
-it('a full log stops the run with a reason, and a resume finishes it when there is room again', async () => {
+soakTest('a full log stops the run with a reason, and a resume finishes it when there is room again', async () => {
   const devices = 'driver: simulated, state: state/token';
   const fixture = aFixture(`${devices}, faults: [{ command: get-rsa-wrapped-key, kind: log-full }]`);
   fixture.write('make.yaml', made(EC_KEY));
@@ -160,7 +161,7 @@ it('a full log stops the run with a reason, and a resume finishes it when there 
   expect((await fixture.keyferry('keys', 'token')).stdout).toBe(before);
 });
 
-it('a log that records every command does not lead in a circle: the advice moves six keys', async () => {
+soakTest('a log that records every command does not lead in a circle: the advice moves six keys', async () => {
   const { device, settings } = await servedDevice();
   const fixture = aFixture(settings, { PASSWORD: 'password' });
   fixture.write('make.yaml', made(...[1, 2, 3, 4, 5, 6].map((number) => EC_KEY.replace('payments-ec', `k${number}`))));

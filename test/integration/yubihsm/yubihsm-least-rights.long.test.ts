@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { CapabilityName } from '../../../src/adapters/yubihsm/wire/capabilities.ts';
 import { KeyferryError } from '../../../src/primitives/errors/keyferry-error.ts';
 import { planOf, runPlan } from '../../support/engine/engine-harness.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { documentedRights, type LoginRights, putLoginKey } from '../../support/yubihsm/yubihsm-login-key.ts';
 import {
   newYubiFixture,
@@ -53,7 +54,7 @@ async function failureOf(fixture: YubiFixture, name: string): Promise<string | n
   }
 }
 
-describe.each(['yubihsm-to-kms', 'yubihsm-to-kms-symmetric', 'external-cmk'])('%s', (name) => {
+describe.each(everyNth(3, ['yubihsm-to-kms', 'yubihsm-to-kms-symmetric', 'external-cmk']))('%s', (name) => {
   const rights = documentedRights(name);
 
   it('runs with the documented capabilities', async () => {

@@ -10,7 +10,7 @@ import { DeviceState } from '../../../src/simulators/yubihsm/device-state.ts';
 import { SimulatedDeks } from '../../support/files/kek-fixture.ts';
 import { NO_QUOTAS } from '../../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting, work } from '../../support/migration/migration-fixture.ts';
-import { everyNth, soakTest } from '../../support/runner/sizes.ts';
+import { everyNth, soakGroup, soakTest } from '../../support/runner/sizes.ts';
 import { WITHOUT_SWITCH_OFF } from '../../support/yubihsm/working-keys.ts';
 import { documentedRights, type LoginRights, putLoginKey } from '../../support/yubihsm/yubihsm-login-key.ts';
 
@@ -118,7 +118,7 @@ describe.each(
   });
 });
 
-test('an RSA key with only sign-pkcs gets its escrow copy, although no login delegates sign-pss', async () => {
+soakTest('an RSA key with only sign-pkcs gets its escrow copy, although no login delegates sign-pss', async () => {
   const fixture = new MigrationFixture(yubihsms('source', 'spare') + KMS);
   await generate(fixture, ['sign-pkcs'], true);
   await logIn(fixture, 'source', without(OLD, 'sign-pss'));
@@ -128,7 +128,7 @@ test('an RSA key with only sign-pkcs gets its escrow copy, although no login del
   expect(keysOn(fixture, 'spare')).toEqual(keysOn(fixture, 'source'));
 });
 
-test('the old keys are retired, and the log can be read', async () => {
+soakTest('the old keys are retired, and the log can be read', async () => {
   const fixture = new MigrationFixture(yubihsms('source', 'target'));
   const moving: readonly CapabilityName[] = ['sign-ecdsa', 'decrypt-cbc'];
   await generate(fixture, moving, true);
@@ -145,16 +145,19 @@ test('the old keys are retired, and the log can be read', async () => {
   expect(keysOn(fixture, 'source')).toEqual({});
 });
 
-test.each(everyNth(2, ['pkcs11', 'vault']))('a key with only CBC is compared with its copy on %s', async (adapter) => {
-  const fixture = new MigrationFixture(yubihsms('source') + simulated('target', adapter));
-  fixture.describe(INPUTS);
-  await generate(fixture, ['encrypt-cbc', 'decrypt-cbc'], true);
-  await logIn(fixture, 'source', OLD);
-  await fixture.migrate(0);
-  expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true, counts: { same: 2 } });
-});
+soakTest.each(everyNth(2, ['pkcs11', 'vault']))(
+  'a key with only CBC is compared with its copy on %s',
+  async (adapter) => {
+    const fixture = new MigrationFixture(yubihsms('source') + simulated('target', adapter));
+    fixture.describe(INPUTS);
+    await generate(fixture, ['encrypt-cbc', 'decrypt-cbc'], true);
+    await logIn(fixture, 'source', OLD);
+    await fixture.migrate(0);
+    expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true, counts: { same: 2 } });
+  },
+);
 
-describe('non-exportable keys with only one capability', () => {
+soakGroup('non-exportable keys with only one capability', () => {
   const SIGNING: readonly CapabilityName[] = ['sign-pkcs', 'sign-ecdsa', 'sign-eddsa'];
   const OTHERS: readonly CapabilityName[] = [
     'decrypt-oaep',
@@ -199,7 +202,7 @@ test('the successor of an exportable key is not exportable, and gets no other ca
   expect(usesOn(fixture, 'target')).toEqual(onlyTheirOwn(['decrypt-cbc']));
 });
 
-test('the keys of a PKCS#11 device move to a YubiHSM', async () => {
+soakTest('the keys of a PKCS#11 device move to a YubiHSM', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + yubihsms('target'));
   for (const type of ['aes-256', 'rsa-2048', 'ec-p256']) await fixture.fill(`${type}-`, 1, { type });
   await logIn(fixture, 'target', NEW, ['decrypt-pkcs', 'decrypt-oaep', 'derive-ecdh']);
@@ -210,7 +213,7 @@ test('the keys of a PKCS#11 device move to a YubiHSM', async () => {
   expect((await fixture.migrate(0)).check?.counts).toEqual({ same: 3 });
 });
 
-test('the DEKs under every algorithm of a YubiHSM go to AWS KMS', async () => {
+soakTest('the DEKs under every algorithm of a YubiHSM go to AWS KMS', async () => {
   const fixture = new SimulatedDeks('yubihsm', 'kms');
   fixture.write('devices.yaml', `devices:\n${yubihsms('source')}${KMS}`);
   await fixture.fillYubiHsm();
@@ -233,7 +236,7 @@ test('the plan names the version of yubihsm-shell if the login lacks the bits fo
   ]);
 });
 
-describe('single playbooks', () => {
+soakGroup('single playbooks', () => {
   const keys: readonly CapabilityName[] = ['sign-ecdsa', 'decrypt-cbc'];
   const ofKeys: readonly CapabilityName[] = [...keys, 'exportable-under-wrap'];
 

@@ -6,6 +6,7 @@ import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { atDay } from '../../support/playbooks/playbook-fixture.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 import { setAudit, WITHOUT_SWITCH_OFF } from '../../support/yubihsm/working-keys.ts';
 import { DeviceClient, loginAs } from '../../support/yubihsm/yubihsm-device-client.ts';
@@ -26,7 +27,7 @@ async function served(login = '0001') {
   return { fixture, connect: () => DeviceClient.open(device) };
 }
 
-test('step 3 destroys 24 untouched keys in one run', async () => {
+soakTest('step 3 destroys 24 untouched keys in one run', async () => {
   const { fixture, connect } = await served();
   const client = await connect();
   for (let at = 0; at < 24; at += 1) {

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PostgresServer } from '../../support/hosts/postgres.ts';
-import { everyNth, sized } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { Player } from '../player.ts';
 import { mistakesOf, requireCorrection, requireWithdrawal } from './corrections.ts';
 import { shuffled } from './covering-array.ts';
@@ -45,20 +45,23 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
       it('law 2: another way gives the same end', () => requireSameEnd(migration));
 
       let plain: readonly string[] | undefined;
-      it('law 2: fresh copies of the folder give the same verdicts', async () => {
+      // CI has these protections in cli/moved-project and in integration/several-computers/second-computer.
+      soakTest('law 2: fresh copies of the folder give the same verdicts', async () => {
         plain ??= await verdictsOf(migration);
-        for (const plan of sized<readonly Row['plan'][]>(['saved'], ['saved', 'none']))
+        for (const plan of ['saved', 'none'] as const)
           expect(await verdictsOf(migration, freshCopies(), { ...PLAIN, plan })).toEqual(plain);
       });
 
-      it('law 2: two computers that take turns give the same verdicts', async () => {
+      soakTest('law 2: two computers that take turns give the same verdicts', async () => {
         plain ??= await verdictsOf(migration);
         server ??= PostgresServer.start();
         const database = await (await server).createDatabase();
         expect(await verdictsOf(migration, twoComputers(database.url()))).toEqual(plain);
       });
 
-      it.each(FOLDERS)('law 3: a second migration ends in %s', (folder) => requireSecondMigration(migration, folder));
+      it.each(everyNth(2, FOLDERS))('law 3: a second migration ends in %s', (folder) =>
+        requireSecondMigration(migration, folder),
+      );
 
       for (const mistake of mistakesOf(row))
         it(`law 4: the correction of ${mistake.name} counts`, () => requireCorrection(migration, mistake));
@@ -66,7 +69,8 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
       if (row.working !== 'none')
         it('law 4: a withdrawn consent or statement counts', () => requireWithdrawal(migration));
 
-      it('law 5: all screens give one answer', () => requireAgreement(migration));
+      // In CI, sequences/pinned compares all screens after some sequences.
+      soakTest('law 5: all screens give one answer', () => requireAgreement(migration));
     });
 
   it(`law 1 has tried at least ${minStates} states`, () => {
@@ -80,13 +84,13 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
 }
 
 /** The number of setbacks of a row after which the fifth law is tried. */
-const SETBACKS = sized(1, 12);
+const SETBACKS = 12;
 
 /** Tries the moments of the migration, and setbacks of the state in which the old device can go. */
 async function requireAgreement(migration: WholeMigration): Promise<void> {
   const { player, row, beginning, moments, cleared, retired, turn } = migration;
   for (const snapshot of [beginning, retired]) await requireOneAnswer(player.restore(snapshot));
-  for (const { steps, snapshot } of everyNth(3, moments))
+  for (const { steps, snapshot } of moments)
     await requireOneAnswer(player.restore(snapshot), { isKilled: steps.at(-1)?.endsWith('(killed)') });
   // A key that cannot be switched off has a need of its own after step 2.
   const stated = row.working === 'none' ? undefined : moments.findLast(({ steps }) => steps.at(-1) === 'retire 2');

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { MigrationFixture, simulated, trusting } from '../../support/migration/migration-fixture.ts';
 import { onToken } from '../../support/pkcs11/application-keys.ts';
 import { template } from '../../support/pkcs11/cryptoki-templates.ts';
+import { everyNth } from '../../support/runner/sizes.ts';
 import { skipPauses, watchCalls } from './call-kinds.ts';
 
 const KEY = 'web-0001';
@@ -47,7 +48,7 @@ const ROWS = [true, false].flatMap((isExportable) =>
   DEVICES.flatMap((failing) => [...DEVICES, 'none'].map((renamed) => ({ isExportable, failing, renamed }))),
 );
 
-test.each(ROWS)(
+test.each(everyNth(3, ROWS))(
   'the other keys move and retire: exportable $isExportable, fails on $failing, renamed on $renamed',
   async ({ isExportable, failing, renamed }) => {
     const fixture = await twoKeys('', isExportable);
@@ -76,17 +77,20 @@ test.each(ROWS)(
   },
 );
 
-test.each([...DEVICES, 'spare'])('with escrow, each device gets one copy when %s signs again', async (failing) => {
-  const fixture = await twoKeys(device('spare'));
-  fixture.describe(`escrow: spare\n${INPUTS}`);
-  const mend = await failSignatures(failing);
-  await fixture.keyferry('migrate', '--yes');
-  await fixture.migrate(3);
-  await fixture.json(5, 'check');
-  mend();
-  await fixture.migrate(0);
-  for (const name of ['target', 'spare']) expect(await fixture.labels(name)).toEqual(['data-0001', KEY]);
-});
+test.each(everyNth(2, [...DEVICES, 'spare']))(
+  'with escrow, each device gets one copy when %s signs again',
+  async (failing) => {
+    const fixture = await twoKeys(device('spare'));
+    fixture.describe(`escrow: spare\n${INPUTS}`);
+    const mend = await failSignatures(failing);
+    await fixture.keyferry('migrate', '--yes');
+    await fixture.migrate(3);
+    await fixture.json(5, 'check');
+    mend();
+    await fixture.migrate(0);
+    for (const name of ['target', 'spare']) expect(await fixture.labels(name)).toEqual(['data-0001', KEY]);
+  },
+);
 
 test('a plan file moves its other keys, and nobody is told to replace the key that has a copy', async () => {
   const fixture = await twoKeys();

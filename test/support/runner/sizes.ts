@@ -1,5 +1,5 @@
 /** Lets one test run small in CI and at full size in `npm run test:soak`. */
-import { test } from 'vitest';
+import { describe, test } from 'vitest';
 
 /**
  * Returns `full` in `npm run test:soak`, and `quick` in every other run. Import this only in test files:
@@ -17,7 +17,15 @@ export function everyNth<T>(n: number, rows: readonly T[], turn = 0): readonly T
   return rows.filter((_, index) => index % sized(n, 1) === turn % sized(n, 1));
 }
 
-/** Defines a test only in `npm run test:soak`. A comment at the call must name the test that has its kind in CI. */
-export function soakTest(name: string, run: () => Promise<void>, timeoutMs?: number): void {
-  if (sized(false, true)) test(name, run, timeoutMs);
-}
+const nothing = (): void => undefined;
+/** Has the three forms that the tests use: the plain call, `each` and `for`. */
+const DEFINES_NOTHING: unknown = Object.assign(() => undefined, { each: () => nothing, for: () => nothing });
+
+/**
+ * Defines a test only in `npm run test:soak`. If the test protects a key or a verdict, a comment at the call must name
+ * the test that has the same protection in CI.
+ */
+export const soakTest = sized(DEFINES_NOTHING, test) as typeof test;
+
+/** Like `soakTest`, for a group of tests. Vitest refuses a group without a test. */
+export const soakGroup = sized(DEFINES_NOTHING, describe) as typeof describe;

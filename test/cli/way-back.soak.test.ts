@@ -1,4 +1,7 @@
-/** The screens of one migration never lead to the next step of another. */
+/**
+ * The screens of one migration never lead to the next step of another. In CI, safe-next.long.test.ts has the guards of
+ * a way back.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { deleteFromHsm } from '../sequences/device-keys.ts';

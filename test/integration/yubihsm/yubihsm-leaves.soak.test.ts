@@ -1,4 +1,7 @@
-/** A YubiHSM goes to AWS KMS: some keys move, and the others get successors. aws and openssl are the witnesses. */
+/**
+ * A YubiHSM goes to AWS KMS: some keys move, and the others get successors. aws and openssl are the witnesses. In CI,
+ * follow-next.long.test.ts takes a YubiHSM to AWS KMS.
+ */
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** Ctrl-C ends a command with 130 at every moment, and never blames a device that keyferry itself has closed. */
+/**
+ * Ctrl-C ends a command with 130 at every moment, and never blames a device that keyferry itself has closed. In CI,
+ * migration.long.test.ts and migrate.long.test.ts interrupt a run at fixed moments.
+ */
 import { expect, test } from 'vitest';
 import { type CliOptions, startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';

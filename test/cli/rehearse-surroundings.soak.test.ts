@@ -1,4 +1,7 @@
-/** Rehearsals of devices that hold more than keys: certificates, users and quorum values, aliases and tags. */
+/**
+ * Rehearsals of devices that hold more than keys: certificates, users and quorum values, aliases and tags. In CI,
+ * rehearse.long.test.ts rehearses devices that hold only keys.
+ */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

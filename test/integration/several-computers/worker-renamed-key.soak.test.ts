@@ -1,4 +1,7 @@
-/** A worker knows a renamed key as well as the computer that has recognised it. */
+/**
+ * A worker knows a renamed key as well as the computer that has recognised it. In CI, gate/renamed-keys.long.test.ts
+ * retires renamed keys on one computer.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';

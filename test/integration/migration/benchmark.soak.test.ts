@@ -1,4 +1,7 @@
-/** The benchmark gives both sides the same work, and says what it has not measured. */
+/**
+ * The benchmark gives both sides the same work, and says what it has not measured. In CI, command-calls.long.test.ts
+ * counts the calls of each command.
+ */
 import { join } from 'node:path';
 import * as koffi from 'koffi';
 import { expect, onTestFinished, test, vi } from 'vitest';
