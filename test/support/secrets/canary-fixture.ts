@@ -10,9 +10,13 @@ import { filesBelow, type Place, text } from './canary-search.ts';
 
 const SAMPLE_MS = 10;
 
+/** Maps the id of each process to the id of its parent. */
+type Parents = ReadonlyMap<number, number>;
+
 class ProcessWatch {
   readonly #root: number;
   readonly #seen = new Map<string, Place>();
+  #parents: Parents = new Map();
   readonly #timer: NodeJS.Timeout;
 
   /** Samples from now on, until stopped. */
@@ -42,7 +46,8 @@ class ProcessWatch {
 
   #sample(): void {
     const program = read(`/proc/${this.#root}/cmdline`);
-    for (const pid of familyOf(this.#root)) {
+    this.#parents = readParents(this.#parents);
+    for (const pid of familyOf(this.#root, this.#parents)) {
       // A child is a copy of its parent until its own program begins. The command line of the root itself can differ
       // between two reads, because it is empty for a moment while the process starts.
       const isCopy = pid === this.#root || read(`/proc/${pid}/cmdline`).equals(program);
@@ -64,17 +69,19 @@ function read(path: string): Buffer {
   }
 }
 
-function familyOf(root: number): readonly number[] {
-  const children = new Map<number, number[]>();
-  for (const name of readdirSync('/proc')) {
-    if (!/^\d+$/.test(name)) continue;
-    // The second field is the program's name in brackets, which may hold anything; the parent is the second word behind
-    // it.
-    const parent = Number(/\) \S (\d+)/.exec(read(`/proc/${name}/stat`).toString('latin1'))?.[1] ?? -1);
-    children.set(parent, [...(children.get(parent) ?? []), Number(name)]);
-  }
+/** Asks only about new processes. Reading all of /proc for each sample would keep a core busy. */
+function readParents(known: Parents): Parents {
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
+  return new Map(pids.map((pid) => [pid, known.get(pid) ?? parentOf(pid)]));
+}
+
+/** The program's name is in brackets and may hold anything. The parent is the second word behind it. */
+const parentOf = (pid: number): number =>
+  Number(/\) \S (\d+)/.exec(read(`/proc/${pid}/stat`).toString('latin1'))?.[1] ?? -1);
+
+function familyOf(root: number, parents: Parents): readonly number[] {
   const family = [root];
-  for (const pid of family) family.push(...(children.get(pid) ?? []));
+  for (const member of family) for (const [pid, parent] of parents) if (parent === member) family.push(pid);
   return family;
 }
 
