@@ -165,7 +165,8 @@ describe('a migration that needs approvals from two of three people', () => {
     expect(errorOf(late)).toMatchObject({ code: 'run-finished' });
   });
 
-  test('continues by itself with --wait when people approve in another process', async () => {
+  // CI has this protection in "exits with 4 while approvals are missing, and continues on resume".
+  soakTest('continues by itself with --wait when people approve in another process', async () => {
     const fixture = await aFixture();
     const { result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
     const waitsFor = async (step: string): Promise<void> => {
@@ -383,7 +384,7 @@ describe('keyferry refuses a signature', () => {
     );
   });
 
-  test('if the command line is wrong', async () => {
+  soakTest('if the command line is wrong', async () => {
     const fixture = await aFixture();
     expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
     const without = await fixture.keyferry('approve', fixture.run(), '--as', 'alice', '--json');

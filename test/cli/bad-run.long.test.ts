@@ -10,7 +10,7 @@ import { openSqlite } from '../../src/primitives/storage/sqlite.ts';
 import { lastJson, REPOSITORY, startCli, untilStopped } from '../support/cli/built-cli.ts';
 import { keyferry, migrationBenches, runsOf } from '../support/migration/migration-benches.ts';
 import { copyHome, keyName, type SimulatedMigration } from '../support/migration/simulated-migration.ts';
-import { everyNth } from '../support/runner/sizes.ts';
+import { everyNth, soakGroup } from '../support/runner/sizes.ts';
 import { expectRefused } from '../support/secrets/canary-refusals.ts';
 
 const aBench = migrationBenches();
@@ -147,7 +147,8 @@ describe('a run', () => {
   });
 });
 
-describe('a run with failed keys', () => {
+soakGroup('a run with failed keys', () => {
+  // CI has this protection in library/session.long.test.ts.
   test('exits with 1 and gives each reason, and retry moves the keys after the cause is fixed', async () => {
     const bench = await aBench({
       count: 12,
@@ -195,7 +196,8 @@ describe('a run with failed keys', () => {
   });
 });
 
-describe('a run that belongs to another process', () => {
+soakGroup('a run that belongs to another process', () => {
+  // CI has this protection in recovery/kill.long.test.ts.
   test('cannot be resumed or retried; the message says which process owns it, and since when', async () => {
     const bench = await aBench({ count: 60 });
     const signals = [{ signal: 'SIGSTOP', kind: 'item', nth: 5 }] as const;

@@ -1,7 +1,7 @@
 /**
  * A CloudHSM cluster holds 60 certificates, and throttles the calls for them.
  *
- * CI has this kind of test in vendor-limits.long.test.ts.
+ * In CI, certified-keys.long.test.ts has devices that do not store a certificate.
  */
 import { expect, test } from 'vitest';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';

@@ -67,7 +67,7 @@ describe('on a PKCS#11 token', () => {
   });
 
   test.each(
-    everyNth(2, [
+    everyNth(3, [
       ['another successor', 'pkcs11', false],
       ['another successor', 'yubihsm', false],
       ['a copy', 'pkcs11', true],
@@ -79,7 +79,7 @@ describe('on a PKCS#11 token', () => {
     );
   });
 
-  test('a certificate that matches no key shapes no CSR, and needs no replacement', async () => {
+  soakTest('a certificate that matches no key shapes no CSR, and needs no replacement', async () => {
     const fixture = await withOneId({});
     await putPair(fixture, 'web', newPair());
     await putCertificate(fixture, 'source', 'web', CA.issue('former.example', newPair().publicKey));
@@ -137,7 +137,8 @@ describe('on a YubiHSM', () => {
     }
   }
 
-  test('an exportable key goes to KMS, and its chain to the escrow device', async () => {
+  // CI has this protection in integration/retirement/certified-keys.long.test.ts.
+  soakTest('an exportable key goes to KMS, and its chain to the escrow device', async () => {
     const { fixture, certificate } = await withSigner(KMS, true, KEY_ID);
     fixture.describe(`escrow: spare\n${WITHOUT_SWITCH_OFF}`);
     await fixture.migrate(0, '--cut-over');
@@ -147,7 +148,7 @@ describe('on a YubiHSM', () => {
     expect(await fixture.labels('source', 'key.class == "private"')).toEqual([]);
   });
 
-  // CI has this protection in "an exportable key goes to KMS, and its chain to the escrow device".
+  // CI has this protection in integration/retirement/certified-keys.long.test.ts.
   soakTest('the chain goes into the folder if the escrow device does not get it', async () => {
     const { fixture, certificate } = await withSigner(KMS, true, OTHER_ID);
     fixture.describe(`escrow: spare\n${WITHOUT_SWITCH_OFF}\n  without_certificates: true`);

@@ -148,7 +148,8 @@ test.for(everyNth(2, ['vault', 'kms']))(
   },
 );
 
-test('a digest counts in the new manifest, and after a later migration has begun', async () => {
+// CI has this protection in "an added digest refutes a damaged result, which stays until a conversion has that digest".
+soakTest('a digest counts in the new manifest, and after a later migration has begun', async () => {
   const { fixture, rightIv, list } = await withOneFile();
   list(WRONG_IV);
   await fixture.migrate(0, ...ALL);

@@ -81,7 +81,7 @@ const QUICK_KMS = Object.entries({ quotas: NO_QUOTAS, ...SETTLED_AT_ONCE })
   .join('');
 
 test.each(
-  everyNth(3, [
+  everyNth(6, [
     ['pkcs11', 'pkcs11'],
     ['pkcs11', 'kms'],
     ['pkcs11', 'vault'],

@@ -41,63 +41,67 @@ const ctrlC = (nth: number): CliOptions['signals'] => [
   { signal: 'SIGINT', kind: 'intent', action: 'unwrap-key', nth, isStored: true },
 ];
 
-test('list, show, dry run, run, Ctrl-C, status, resume, graph and report each fit and name the next command', async () => {
-  const { cwd, piped, read } = await aFolder();
-  await piped('simulator fill classic --count 500 --prefix payments-');
-  const type = async (
-    line: string,
-    { code = 0, rows = ROWS, ...options }: Partial<CliOptions> & { code?: number; rows?: number } = {},
-  ) => {
-    const result = await startCli(line.split(' '), { cwd, launcher: TERMINAL, env: { TERM: 'xterm' }, ...options })
-      .result;
-    const screen = visible(result.stdout);
-    expect(result.code, screen).toBe(code);
-    const heights = screen
-      .trimEnd()
-      .split('\n')
-      .map((row) => Math.max(1, Math.ceil(displayWidth(row) / COLUMNS)));
-    expect(
-      heights.reduce((sum, height) => sum + height),
-      screen,
-    ).toBeLessThanOrEqual(rows);
-    const commands = screen.match(/(?<=^ {2}(?:Next|To [^:]+): keyferry ).*/gm) ?? [];
-    expect(commands, screen).not.toEqual([]);
-    return { screen, commands, last: commands.at(-1) ?? '' };
-  };
+soakTest(
+  'list, show, dry run, run, Ctrl-C, status, resume, graph and report each fit and name the next command',
+  async () => {
+    const { cwd, piped, read } = await aFolder();
+    await piped('simulator fill classic --count 500 --prefix payments-');
+    const type = async (
+      line: string,
+      { code = 0, rows = ROWS, ...options }: Partial<CliOptions> & { code?: number; rows?: number } = {},
+    ) => {
+      const result = await startCli(line.split(' '), { cwd, launcher: TERMINAL, env: { TERM: 'xterm' }, ...options })
+        .result;
+      const screen = visible(result.stdout);
+      expect(result.code, screen).toBe(code);
+      const heights = screen
+        .trimEnd()
+        .split('\n')
+        .map((row) => Math.max(1, Math.ceil(displayWidth(row) / COLUMNS)));
+      expect(
+        heights.reduce((sum, height) => sum + height),
+        screen,
+      ).toBeLessThanOrEqual(rows);
+      const commands = screen.match(/(?<=^ {2}(?:Next|To [^:]+): keyferry ).*/gm) ?? [];
+      expect(commands, screen).not.toEqual([]);
+      return { screen, commands, last: commands.at(-1) ?? '' };
+    };
 
-  const list = await type('playbooks');
-  expect(list.screen.match(/(?<=^ {2})[a-z-]+(?= {2})/gm)?.slice(0, 2)).toEqual(['to-hsm', 'to-kms']);
-  const shown = await type(list.last, { rows: Number.POSITIVE_INFINITY });
-  expect(shown.screen).toContain('do: target.unwrap-key');
-  const dryRun = await type(shown.last);
-  expect(dryRun.screen).toMatch(/500 of 500 keys will move.*\n.*its digest is new each time/);
+    const list = await type('playbooks');
+    expect(list.screen.match(/(?<=^ {2})[a-z-]+(?= {2})/gm)?.slice(0, 2)).toEqual(['to-hsm', 'to-kms']);
+    const shown = await type(list.last, { rows: Number.POSITIVE_INFINITY });
+    expect(shown.screen).toContain('do: target.unwrap-key');
+    const dryRun = await type(shown.last);
+    expect(dryRun.screen).toMatch(/500 of 500 keys will move.*\n.*its digest is new each time/);
 
-  const paused = await type(dryRun.last, { code: 130, answers: [['Move 500 keys? [y/N]', 'y']], signals: ctrlC(30) });
-  const [counts = '', ...numbers] = /(\d+) migrated, (\d+) on (?:its|their) way, (\d+) to do/.exec(paused.screen) ?? [];
-  const [migrated = 0, onTheirWay = 0, toDo = 0] = numbers.map(Number);
-  const copies = async (): Promise<number> => (await piped('keys cluster')).stdout.match(/^payments-/gm)?.length ?? 0;
-  expect([migrated + onTheirWay + toDo, migrated + onTheirWay], paused.screen).toEqual([500, await copies()]);
-  const status = await type('status');
-  expect([status.screen, status.commands[0]]).toEqual([expect.stringContaining(counts), paused.last]);
-  await piped('graph --run latest --out graph.html');
-  expect(read('graph.html')).toMatch(/moving<\/b><strong>stopped here.*paused<\/b><strong>the run is here/s);
-  expect(read('graph.html')).toMatch(
-    RegExp(`>unwrap-key</text>\\s*<text class="mark"[^>]*>${onTheirWay} keys? got this far`),
-  );
+    const paused = await type(dryRun.last, { code: 130, answers: [['Move 500 keys? [y/N]', 'y']], signals: ctrlC(30) });
+    const [counts = '', ...numbers] =
+      /(\d+) migrated, (\d+) on (?:its|their) way, (\d+) to do/.exec(paused.screen) ?? [];
+    const [migrated = 0, onTheirWay = 0, toDo = 0] = numbers.map(Number);
+    const copies = async (): Promise<number> => (await piped('keys cluster')).stdout.match(/^payments-/gm)?.length ?? 0;
+    expect([migrated + onTheirWay + toDo, migrated + onTheirWay], paused.screen).toEqual([500, await copies()]);
+    const status = await type('status');
+    expect([status.screen, status.commands[0]]).toEqual([expect.stringContaining(counts), paused.last]);
+    await piped('graph --run latest --out graph.html');
+    expect(read('graph.html')).toMatch(/moving<\/b><strong>stopped here.*paused<\/b><strong>the run is here/s);
+    expect(read('graph.html')).toMatch(
+      RegExp(`>unwrap-key</text>\\s*<text class="mark"[^>]*>${onTheirWay} keys? got this far`),
+    );
 
-  expect((await type(paused.last)).screen).toContain('500 migrated');
-  expect(await copies()).toBe(500);
-  const graph = await type('graph');
-  expect(graph.screen).toMatch(
-    /planned.*\n.*preparing[\s\S]* done .*\n.*THE RUN IS HERE[\s\S]*wrap-key.*\n.*target\.unwrap-key/,
-  );
-  const report = await type(graph.last);
-  expect(report.screen).toContain('500 keys: 500 migrated');
-  for (const command of report.commands) await piped(command);
-  expect(read('report.csv')).toBe((await piped('report')).stdout);
-  expect(read('report.html')).toContain('500 of 500 keys');
-  expect((await piped('graph classic-to-cloudhsm')).stdout).toMatch(/^%% the run\nstateDiagram-v2/);
-});
+    expect((await type(paused.last)).screen).toContain('500 migrated');
+    expect(await copies()).toBe(500);
+    const graph = await type('graph');
+    expect(graph.screen).toMatch(
+      /planned.*\n.*preparing[\s\S]* done .*\n.*THE RUN IS HERE[\s\S]*wrap-key.*\n.*target\.unwrap-key/,
+    );
+    const report = await type(graph.last);
+    expect(report.screen).toContain('500 keys: 500 migrated');
+    for (const command of report.commands) await piped(command);
+    expect(read('report.csv')).toBe((await piped('report')).stdout);
+    expect(read('report.html')).toContain('500 of 500 keys');
+    expect((await piped('graph classic-to-cloudhsm')).stdout).toMatch(/^%% the run\nstateDiagram-v2/);
+  },
+);
 
 soakTest(
   'resume latest finds the paused run behind a newer one that is done, and only names it to a script',

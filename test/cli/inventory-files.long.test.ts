@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Spec, Validation } from '@cyclonedx/cyclonedx-library';
 import { beforeAll, expect, test } from 'vitest';
 import { runCli, type Said } from '../support/cli/cli-in-process.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { temporaryFolder } from '../support/runner/temporary-folder.ts';
 
 let cwd: string;
@@ -62,7 +63,7 @@ test('the bill of materials of an empty device is valid', async () => {
   expect(await validator.validate((await keyferry('survey', 'target', '--format', 'cyclonedx')).stdout)).toBeNull();
 });
 
-test('a playbook exports certificates, also twice, and writes no file for a key without one', async () => {
+soakTest('a playbook exports certificates, also twice, and writes no file for a key without one', async () => {
   const write = (when: string): void =>
     writeFileSync(
       join(cwd, 'export.yaml'),

@@ -104,30 +104,36 @@ test('a prepared key that does not fit blocks its key', async () => {
   expect([await stateOf(kms, id), await keyCount(kms)]).toEqual(['PendingImport', 4]);
 });
 
-test('a taken alias blocks an AES key until it gets another name, and a later kms-key gets a copy too', async () => {
-  const kms = await servedTarget();
-  await kms.prepare('alias/keyferry/disk');
-  const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10));
-  expect(await fixture.screen()).toMatch(/alias\/keyferry\/disk will not be moved: .* new-label/);
-  expect(await keyCount(kms)).toBe(1);
-  expect(await fixture.screen('--dry-run', '-i', 'alias_prefix=alias/site-b/')).toContain('gets alias/site-b/disk');
-  fixture.list('label,new-label\ndisk,disk-b', ESCROW);
-  const { runs } = await fixture.migrate(0, '--allow-plaintext');
-  const { KeyId } = await kms.describe('disk-b');
+// CI has this protection in integration/kms/kms-bad-input.long.test.ts.
+soakTest(
+  'a taken alias blocks an AES key until it gets another name, and a later kms-key gets a copy too',
+  async () => {
+    const kms = await servedTarget();
+    await kms.prepare('alias/keyferry/disk');
+    const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10));
+    expect(await fixture.screen()).toMatch(/alias\/keyferry\/disk will not be moved: .* new-label/);
+    expect(await keyCount(kms)).toBe(1);
+    expect(await fixture.screen('--dry-run', '-i', 'alias_prefix=alias/site-b/')).toContain('gets alias/site-b/disk');
+    fixture.list('label,new-label\ndisk,disk-b', ESCROW);
+    const { runs } = await fixture.migrate(0, '--allow-plaintext');
+    const { KeyId } = await kms.describe('disk-b');
 
-  const TagKeys = ['keyferry:attempt', 'keyferry:source', 'keyferry:label'];
-  await kms.ask('UntagResource', { KeyId, TagKeys });
-  const rollback = await fixture.keyferry('rollback', runs.at(-1)?.run ?? '', '--yes');
-  expect(`${rollback.stdout}${rollback.stderr}`.replaceAll(/\s+/g, ' ')).toContain('has lost the tag keyferry:attempt');
-  expect(await fixture.migrate(0, '-i', 'replace_alias=true')).toMatchObject({ runs: [] });
+    const TagKeys = ['keyferry:attempt', 'keyferry:source', 'keyferry:label'];
+    await kms.ask('UntagResource', { KeyId, TagKeys });
+    const rollback = await fixture.keyferry('rollback', runs.at(-1)?.run ?? '', '--yes');
+    expect(`${rollback.stdout}${rollback.stderr}`.replaceAll(/\s+/g, ' ')).toContain(
+      'has lost the tag keyferry:attempt',
+    );
+    expect(await fixture.migrate(0, '-i', 'replace_alias=true')).toMatchObject({ runs: [] });
 
-  const prepared = await kms.prepare('alias/app/disk');
-  fixture.list('label,new-label,kms-key\ndisk,disk-b,alias/app/disk', ESCROW);
-  expect((await fixture.keyferry('check')).stdout).toContain('but its kms-key is alias/app/disk');
-  expect(await fixture.screen()).toContain(`gets a second copy: the KMS key ${KeyId} has the first one`);
-  await fixture.json(0, 'check');
-  expect(await fixture.mapping()).toMatchObject([{ new_id: prepared, alias: 'alias/app/disk' }]);
-});
+    const prepared = await kms.prepare('alias/app/disk');
+    fixture.list('label,new-label,kms-key\ndisk,disk-b,alias/app/disk', ESCROW);
+    expect((await fixture.keyferry('check')).stdout).toContain('but its kms-key is alias/app/disk');
+    expect(await fixture.screen()).toContain(`gets a second copy: the KMS key ${KeyId} has the first one`);
+    await fixture.json(0, 'check');
+    expect(await fixture.mapping()).toMatchObject([{ new_id: prepared, alias: 'alias/app/disk' }]);
+  },
+);
 
 test('a key that was generated again under its name inherits no copy', async () => {
   const kms = await servedTarget();

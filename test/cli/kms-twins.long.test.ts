@@ -78,7 +78,8 @@ test.each(
   if (way === 'the records') expect(await fixture.provenKeys('migration.yaml')).toBe(2);
 });
 
-test('without tag and records, the screen leads to the first KMS key', async () => {
+// CI has this protection in "a twin finds the KMS key by …, with labels that end with …".
+soakTest('without tag and records, the screen leads to the first KMS key', async () => {
   const kms = await servedTarget();
   const fixture = await new Twins(kms).create(TYPES);
   await fixture.migrate(4);
@@ -95,7 +96,8 @@ test('without tag and records, the screen leads to the first KMS key', async () 
   expect([await fixture.provenKeys('twin.yaml'), (await keyIds(kms)).length]).toEqual([2, 2]);
 });
 
-test('a twin finds a prepared key, which keeps its aliases', async () => {
+// CI has this protection in "a twin finds the KMS key by …, with labels that end with …".
+soakTest('a twin finds a prepared key, which keeps its aliases', async () => {
   const kms = await servedTarget();
   const fixture = await new Twins(kms).create({ disk: 'aes-256' });
   const id = await kms.prepare('alias/app/disk');

@@ -1,6 +1,6 @@
 /**
  * Rehearses a migration whose devices are simulated already, so that its keys and refusals cost little.
- * rehearse-softhsm.long.test.ts has real ones.
+ * rehearse-softhsm.soak.test.ts has real ones.
  */
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

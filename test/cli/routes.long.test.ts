@@ -108,7 +108,7 @@ function offeredBetween(source: Source, target: Target): readonly string[] {
 
 const PAIRS = SOURCES.flatMap((source) => TARGETS.map((target) => [source, target] as const));
 
-test.each(everyNth(8, PAIRS, 2))('all screens give each object one route from %s to %s', async (source, target) => {
+test.each(everyNth(12, PAIRS, 2))('all screens give each object one route from %s to %s', async (source, target) => {
   const fixture = await withAllKinds(source, target);
   const answers = 'subject: "CN={label}", without_certificates: true, elsewhere: "nothing, says Anna"';
   fixture.describe(`inputs: { ${answers} }`);

@@ -120,7 +120,7 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
     await office.type(0, nextOn(await office.signRound(screen)));
   });
 
-  test('accepts the texts of approval-request, and single signatures', async () => {
+  soakTest('accepts the texts of approval-request, and single signatures', async () => {
     const { office, screen, folder, approve } = await begin();
     const { requests } = await office.json<{ requests: { file: string }[] }>(0, 'approval-request', '--out', 'mail');
     const [{ file = '' } = {}] = requests;

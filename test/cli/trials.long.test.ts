@@ -43,7 +43,8 @@ function twoTokens(listed: readonly string[] | null = MECHANISMS) {
 }
 
 describe('devices --test with two devices', () => {
-  it('tries each kind, leaves nothing, and writes a page without names or serial numbers', async () => {
+  // CI has this protection in cli/devices-test.long.test.ts.
+  soakTest('tries each kind, leaves nothing, and writes a page without names or serial numbers', async () => {
     const { cwd, keyferry, tokenFiles } = twoTokens();
     const before = tokenFiles();
     const { code, stdout } = await keyferry('devices', '--test', ...NAMES);

@@ -41,7 +41,7 @@ soakTest('a triple-DES key arrives on a Luna in FIPS mode with a note, and only 
   expect(await fixture.json(0, 'plan', ...QUICK)).toMatchObject({ summary: { move: 0, block: 0, duplicate: 1 } });
 });
 
-soakTest('a denied multi-Region key names the permission of IAM', async () => {
+test('a denied multi-Region key names the permission of IAM', async () => {
   const faults = ', faults: [{ operation: CreateKey, kind: no-linked-role }]';
   const fixture = new MigrationFixture(SOURCE + simulated('target', 'kms', faults));
   await fixture.fill('data-', 1);
@@ -50,7 +50,7 @@ soakTest('a denied multi-Region key names the permission of IAM', async () => {
   expect(await shown(fixture, ...run)).toContain('1 migrated');
 });
 
-test('the plan warns about the pairs above the limit of a cluster for asymmetric keys', async () => {
+soakTest('the plan warns about the pairs above the limit of a cluster for asymmetric keys', async () => {
   const fixture = new MigrationFixture(SOURCE + simulated('target', 'cloudhsm'));
   await fixture.fill('web-', 3, { type: 'ec-p256' });
   await fixture.json(0, 'simulator', 'fill', 'target', '--type', 'ec-p256', '--count', '1663');

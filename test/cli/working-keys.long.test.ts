@@ -652,7 +652,8 @@ describe('a kill at every write', () => {
     fixture.write(name, shipped(name).replace(/concurrency: \d+/, 'concurrency: 1'));
   const standingOf = async (fixture: MigrationFixture) => (await fixture.json<MigrationDocument>(0, 'retire')).standing;
 
-  test('of step 2 leaves both keys stated after the command is repeated', async () => {
+  // CI has this protection in "of step 3 destroys both keys, and records that".
+  soakTest('of step 2 leaves both keys stated after the command is repeated', async () => {
     const fixture = await moved();
     oneByOne(fixture, STEP_2);
     const images = await filmed(fixture, () => fixture.retire(0, 2));
@@ -665,7 +666,7 @@ describe('a kill at every write', () => {
     }
   });
 
-  // CI has this protection in "of step 2 leaves both keys stated after the command is repeated".
+  // CI has this protection in "of step 3 destroys both keys, and records that".
   soakTest('of its rollback leaves no key stated after the command is repeated', async () => {
     const fixture = await moved();
     oneByOne(fixture, STEP_2);

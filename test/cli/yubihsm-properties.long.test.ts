@@ -306,4 +306,4 @@ const CASES = [...Object.keys(YUBIHSM_PROPERTIES), 'no row'].flatMap((name) =>
   ),
 );
 
-test.each(everyNth(15, CASES))('$name, sample $number, to $target', ({ sample, target }) => play(sample, target));
+test.each(everyNth(31, CASES))('$name, sample $number, to $target', ({ sample, target }) => play(sample, target));

@@ -45,23 +45,21 @@ const converted = preparedOnce(async () => {
 
 const check = async (fixture: MigrationFixture): Promise<string> => (await fixture.keyferry('check')).stdout;
 
-test.each<[string, (fixture: MigrationFixture) => unknown, string]>(
-  everyNth(4, [
-    [
-      'the old keys are renamed',
-      (fixture) =>
-        rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' }, inbox: { LABEL: 'c', ID: 'c' } }),
-      '3 renamed keys on source',
-    ],
-    [
-      'the successors are renamed',
-      (fixture) => rename(fixture, 'target', { orders: { LABEL: 'a', ID: 'a' }, inbox: { LABEL: 'c' } }),
-      '2 renamed keys on target',
-    ],
-    ['the old device is restored', (fixture) => restore(fixture, 'source'), '3 keys on source that it had recorded'],
-    ['the new device is restored', (fixture) => restore(fixture, 'target'), '3 keys on target that it had recorded'],
-  ]),
-)('the migration goes on after %s', async (_, accident, note) => {
+soakTest.each<[string, (fixture: MigrationFixture) => unknown, string]>([
+  [
+    'the old keys are renamed',
+    (fixture) =>
+      rename(fixture, 'source', { orders: { LABEL: 'a' }, mail: { ID: 'b' }, inbox: { LABEL: 'c', ID: 'c' } }),
+    '3 renamed keys on source',
+  ],
+  [
+    'the successors are renamed',
+    (fixture) => rename(fixture, 'target', { orders: { LABEL: 'a', ID: 'a' }, inbox: { LABEL: 'c' } }),
+    '2 renamed keys on target',
+  ],
+  ['the old device is restored', (fixture) => restore(fixture, 'source'), '3 keys on source that it had recorded'],
+  ['the new device is restored', (fixture) => restore(fixture, 'target'), '3 keys on target that it had recorded'],
+])('the migration goes on after %s', async (_, accident, note) => {
   const fixture = await converted();
   await accident(fixture);
   const before = await fixture.labels('target');

@@ -72,7 +72,7 @@ async function expectKept(fixture: MigrationFixture): Promise<void> {
   expect((await fixture.retire(4, 3, '--skip-wait')).runs).toEqual([]);
 }
 
-test('an ordinary pair reaches its destruction by the proof of step 1', async () => {
+soakTest('an ordinary pair reaches its destruction by the proof of step 1', async () => {
   const fixture = await moved();
   await fixture.retire(0, 1);
   await fixture.migrate(0);

@@ -45,7 +45,8 @@ test.each(everyNth(2, [365, -365]))(
   },
 );
 
-test.each(everyNth(2, [365, -365], 1))(
+// CI has this protection in "a move counts after the rollback of an earlier one on a clock … days ahead".
+soakTest.each([365, -365])(
   'step 2 counts after the rollback of an earlier one on a clock %i days ahead',
   async (days) => {
     const fixture = await fresh();

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { lastJson, REPOSITORY, startCli } from '../support/cli/built-cli.ts';
 import { PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const EXAMPLE = join(REPOSITORY, 'examples/folder-vault');
 const SOURCE = readFileSync(join(EXAMPLE, 'adapter.js'), 'utf8');
@@ -69,7 +70,7 @@ describe('the example', () => {
     expect(stored()).toEqual([]);
   });
 
-  test('still has the copy of a key that can no longer encrypt', async () => {
+  soakTest('still has the copy of a key that can no longer encrypt', async () => {
     const { fixture, json, stored } = aFixture();
     fixture.write(
       'migration.yaml',
@@ -98,11 +99,13 @@ describe('the example', () => {
 
 describe('an adapter that loses its reply after it has stored a key', () => {
   const STORED = '    await this.add(key, material);\n';
-  test.each([
-    ['an error without an outcome', `new KeyferryError('reply-malformed', 'No reply.')`, false],
-    ['an error of its own copy of keyferry', `new KeyferryError('reply-malformed', 'No reply.')`, true],
-    ['any other error', `new TypeError('No reply.')`, false],
-  ])('and throws %s gets each key once', async (_name, error, hasOwnCopy) => {
+  test.each(
+    everyNth(3, [
+      ['an error without an outcome', `new KeyferryError('reply-malformed', 'No reply.')`, false],
+      ['an error of its own copy of keyferry', `new KeyferryError('reply-malformed', 'No reply.')`, true],
+      ['any other error', `new TypeError('No reply.')`, false],
+    ]),
+  )('and throws %s gets each key once', async (_name, error, hasOwnCopy) => {
     const { json, fill, stored } = aFixture(changed(STORED, `${STORED}    throw ${error};\n`), { hasOwnCopy });
     await fill();
     expect(await json('run', PLAYBOOK, '--yes')).toMatchObject({ state: 'done', summary: { migrated: KEYS } });

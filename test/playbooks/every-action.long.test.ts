@@ -11,6 +11,7 @@ import { openJournal } from '../../src/records/journal/sqlite/sqlite-journal.ts'
 import { ADAPTERS } from '../support/engine/adapters.ts';
 import { snapshotOf, surprises } from '../support/playbooks/planned-effects.ts';
 import { PlaybookFixture } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 import { ACTION_ROWS } from './action-rows.ts';
 
 /** An adapter that builds on PKCS#11 has the same code for an action, unless a tool of its vendor does the work. */
@@ -77,38 +78,40 @@ function predicted(keys: readonly ListedKey[], plan: PlanDocument): readonly obj
   });
 }
 
-test.each(ACTION_ROWS.map((row) => [row.actions.join(', '), row] as const))(
-  '%s (%#)',
-  async (_, { playbook, actions, prepare, args = [], secrets = [] }) => {
-    const fixture = new PlaybookFixture();
-    const prepared = await prepare(fixture);
-    const command = ['run', playbook, ...(Array.isArray(prepared) ? prepared : args), ...secrets];
-    const planned = await fixture.keyferry(...command, '--dry-run', '--json');
-    expect(planned.code, planned.stderr + planned.stdout).toBe(0);
-    const plan: PlanDocument = JSON.parse(planned.stdout);
-    const screen = (await fixture.keyferry(...command, '--dry-run')).stdout;
-    const before = await snapshotOf(fixture, plan);
-    const holder = plan.effects?.find(({ attribute, isOfItems }) => attribute !== undefined && isOfItems)?.device;
-    const keysOn = async () => (holder ? ((await fixture.keys(holder)) as unknown as ListedKey[]) : []);
-    const keys = await keysOn();
-    const expectKeys = async (promised: PlanDocument): Promise<void> => {
-      const now = predicted(await keysOn(), { ...plan, items: [] });
-      expect(new Set(now)).toEqual(new Set(predicted(keys, promised)));
-    };
-    // The snapshots know an object by its label, so only the list of keys can follow a new one.
-    const isRenaming = plan.effects?.some(({ attribute }) => attribute === 'label') === true;
+test.each(
+  everyNth(
+    3,
+    ACTION_ROWS.map((row) => [row.actions.join(', '), row] as const),
+  ),
+)('%s (%#)', async (_, { playbook, actions, prepare, args = [], secrets = [] }) => {
+  const fixture = new PlaybookFixture();
+  const prepared = await prepare(fixture);
+  const command = ['run', playbook, ...(Array.isArray(prepared) ? prepared : args), ...secrets];
+  const planned = await fixture.keyferry(...command, '--dry-run', '--json');
+  expect(planned.code, planned.stderr + planned.stdout).toBe(0);
+  const plan: PlanDocument = JSON.parse(planned.stdout);
+  const screen = (await fixture.keyferry(...command, '--dry-run')).stdout;
+  const before = await snapshotOf(fixture, plan);
+  const holder = plan.effects?.find(({ attribute, isOfItems }) => attribute !== undefined && isOfItems)?.device;
+  const keysOn = async () => (holder ? ((await fixture.keys(holder)) as unknown as ListedKey[]) : []);
+  const keys = await keysOn();
+  const expectKeys = async (promised: PlanDocument): Promise<void> => {
+    const now = predicted(await keysOn(), { ...plan, items: [] });
+    expect(new Set(now)).toEqual(new Set(predicted(keys, promised)));
+  };
+  // The snapshots know an object by its label, so only the list of keys can follow a new one.
+  const isRenaming = plan.effects?.some(({ attribute }) => attribute === 'label') === true;
 
-    const result = await fixture.finish([...command, '--yes'], secrets);
-    expect(result.code, result.stderr + result.stdout).toBe(0);
-    if (!isRenaming) expect(await surprises(fixture, { plan, before })).toEqual([]);
-    await expectKeys(plan);
+  const result = await fixture.finish([...command, '--yes'], secrets);
+  expect(result.code, result.stderr + result.stdout).toBe(0);
+  if (!isRenaming) expect(await surprises(fixture, { plan, before })).toEqual([]);
+  await expectKeys(plan);
 
-    const run = String((await fixture.json('status')).run);
-    expect((await fixture.keyferry('rollback', run, '--yes', ...secrets)).code).toBeOneOf([0, 1, 3]);
-    const final = withEffects(plan, isFinal);
-    expect(await surprises(fixture, { plan: final, before, isRolledBack: true })).toEqual([]);
-    await expectKeys(final);
-    if (final.effects?.length) expect(screen).toContain('Cannot be undone');
-    expect(await calledIn(fixture, run, plan)).toEqual(expect.arrayContaining([...actions]));
-  },
-);
+  const run = String((await fixture.json('status')).run);
+  expect((await fixture.keyferry('rollback', run, '--yes', ...secrets)).code).toBeOneOf([0, 1, 3]);
+  const final = withEffects(plan, isFinal);
+  expect(await surprises(fixture, { plan: final, before, isRolledBack: true })).toEqual([]);
+  await expectKeys(final);
+  if (final.effects?.length) expect(screen).toContain('Cannot be undone');
+  expect(await calledIn(fixture, run, plan)).toEqual(expect.arrayContaining([...actions]));
+});

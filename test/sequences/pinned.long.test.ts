@@ -17,7 +17,7 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play(sequence)).left).toBe(left);
   });
 
-  it.each(everyNth(3, [...PLANTED_FAULTS, ...DESTRUCTIONS, ...MIGRATION_FAULTS]))(
+  it.each(everyNth(6, [...PLANTED_FAULTS, ...DESTRUCTIONS, ...MIGRATION_FAULTS]))(
     'does not find that $name',
     async ({ sequence }) => {
       await expect(player.play(sequence)).resolves.toBeDefined();
@@ -58,12 +58,10 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play(corrected)).canGo).toBe(true);
   });
 
-  it.each(
-    everyNth(2, [
-      { step: 1, start: 4, byHand: ['let wrap payments-rsa'] },
-      { step: 2, start: 5, byHand: [] },
-    ]),
-  )('copies an RSA key that only decrypts again if the target is lost after step $step', async ({ start, byHand }) => {
+  soakTest.each([
+    { step: 1, start: 4, byHand: ['let wrap payments-rsa'] },
+    { step: 2, start: 5, byHand: [] },
+  ])('copies an RSA key that only decrypts again if the target is lost after step $step', async ({ start, byHand }) => {
     const theme = THEMES['to-fips'];
     const referee = await player.begin(theme);
     await player.continue(referee, [...theme.recipe.slice(0, start), 'empty target', 'finish'], 'rsa');

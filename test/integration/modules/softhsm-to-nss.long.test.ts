@@ -150,7 +150,7 @@ describe('a migration between SoftHSM and NSS', () => {
     },
   );
 
-  // In CI, the test above moves these objects to NSS, and handover-softhsm.long.test.ts carries keys in a folder.
+  // In CI, the test above moves these objects to NSS, and recovery/handover.long.test.ts carries keys in a folder.
   soakTest('a folder brings the same objects from SoftHSM to NSS', async () => {
     const { soft, nss } = tokens;
     const made = objects('carried').filter((object) => object.kind === 'secret' || object.hasPublicObject);

@@ -1,4 +1,4 @@
-/** Moves a key for each row of the table of JWK members to each kind of target. CI has two of the targets. */
+/** Moves a key for each row of the table of JWK members to each kind of target. CI has one of the targets. */
 import { execFileSync } from 'node:child_process';
 import { createHmac, generateKeyPairSync, type JsonWebKey, randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
@@ -48,7 +48,7 @@ const aFixture = ({ entry, env }: TestDevice): MigrationFixture =>
 
 test('each row of the table has a key', () => expect(rowsWithoutKey(JWK_MEMBERS, KEYS)).toEqual([]));
 
-test.each(everyNth(2, TARGETS))(
+test.each(everyNth(4, TARGETS, 2))(
   'to %s, each member arrives, is harmless, or is a named loss',
   async (target) => {
     const device = await newTarget(target);

@@ -1,6 +1,6 @@
 /**
  * Moves an object for each row of the tables of PKCS#11 attributes from SoftHSM to each kind of target. The token that
- * stands for the target `pkcs11` is SoftHSM too, and is read without keyferry. CI has two of the targets.
+ * stands for the target `pkcs11` is SoftHSM too, and is read without keyferry. CI has one or two of the targets.
  */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
@@ -162,7 +162,7 @@ test.each(MOVES)(
   240_000,
 );
 
-test.each(everyNth(2, TARGETS))('to %s, a usage limit and a derive template are named losses', async (target) => {
+test.each(everyNth(4, TARGETS, 2))('to %s, a usage limit and a derive template are named losses', async (target) => {
   const { entry, env } = await newTarget(target);
   const fixture = new MigrationFixture(simulated('source', 'luna-classic', ', key-export: true') + entry, env);
   await generateSecret(fixture, 'counted', {
@@ -172,7 +172,7 @@ test.each(everyNth(2, TARGETS))('to %s, a usage limit and a derive template are 
   await playRows({ fixture, table: KEY_ATTRIBUTES, keys: SIMULATED_KEYS, target, options: ['--allow-plaintext'] });
 });
 
-test.each(everyNth(2, TARGETS))(
+test.each(everyNth(4, TARGETS, 2))(
   'to %s, each further use arrives, or the plan and the check ask for its name',
   async (target) => {
     const source = await tokenWith(

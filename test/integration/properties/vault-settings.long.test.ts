@@ -1,6 +1,6 @@
 /**
  * Moves a key for each row of the table of Vault's settings from a real server to each kind of target. keyferry has
- * only the policies of docs/2-move/vault.md. CI has two of the targets.
+ * only the policies of docs/2-move/vault.md. CI has one of the targets.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { KEY_SETTINGS } from '../../../src/adapters/vault/key-settings.ts';
@@ -74,7 +74,7 @@ afterAll(() => server.stop());
 
 test('each row of the table has a key', () => expect(rowsWithoutKey(KEY_SETTINGS, KEYS)).toEqual([]));
 
-test.each(everyNth(2, TARGETS, 1))(
+test.each(everyNth(4, TARGETS, 1))(
   'to %s, each setting arrives, is harmless, or is a named loss',
   async (target) => {
     const address = await server.proxy(async ({ method, url }, forward) => {

@@ -66,8 +66,9 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
       for (const mistake of mistakesOf(row))
         it(`law 4: the correction of ${mistake.name} counts`, () => requireCorrection(migration, mistake));
 
+      // CI has this protection in cli/working-keys.
       if (row.working !== 'none')
-        it('law 4: a withdrawn consent or statement counts', () => requireWithdrawal(migration));
+        soakTest('law 4: a withdrawn consent or statement counts', () => requireWithdrawal(migration));
 
       // In CI, sequences/pinned compares all screens after some sequences.
       soakTest('law 5: all screens give one answer', () => requireAgreement(migration));

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CKR, ckrName } from '../../../src/adapters/pkcs11/module/constants.ts';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { skipPauses, watchCalls } from './call-kinds.ts';
 import { SEED } from './features.ts';
 import { NEEDED_CALLS } from './needed-calls.ts';
@@ -53,7 +53,8 @@ test(
   ONE_HOUR_MS,
 );
 
-test('a copied key whose signature fails for ever holds up no other work, and can be left behind', async () => {
+// CI has this protection in sequences/laws/failing-signature.long.test.ts.
+soakTest('a copied key whose signature fails for ever holds up no other work, and can be left behind', async () => {
   const fixture = await smallMigration();
   const calls = await watchCalls();
   skipPauses();

@@ -1,6 +1,7 @@
 /**
  * Runs the playbooks for keys in plaintext on SoftHSM tokens with the real driver. So they are also tested with device
- * hosts, with mechanisms that keyferry did not implement, and with a program that reads the tokens without keyferry.
+ * hosts, with mechanisms that keyferry did not implement, and with a program that reads the tokens without keyferry. In
+ * CI, playbook-runs.long.test.ts runs these playbooks on simulated devices.
  */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,7 @@
 /**
- * The life of a certificate across two devices: non-exportable keys get successors, an authority certifies them, and
- * a TLS server uses the new keys. SoftHSM and NSS are the new devices, because they answer differently.
+ * The life of a certificate across two devices: non-exportable keys get successors, an authority certifies them, and a
+ * TLS server uses the new keys. SoftHSM and NSS are the new devices, because they answer differently. In CI,
+ * openssl-ca.long.test.ts certifies successors on SoftHSM.
  */
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -12,7 +13,6 @@ import { CertificateAuthority } from '../../support/migration/certificate-author
 import { makeNssToken } from '../../support/modules/nss.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
 import { type KeyPlace, visitServer } from '../../support/modules/tls-application.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
 import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const PIN = 'pin-48151623';
@@ -82,7 +82,7 @@ prepare:${step('rsa', 'modulus-bits: 2048')}${step('ec', 'curve: P-256')}
   await certify('first', 'source');
 });
 
-it.each(everyNth(2, ['soft', 'nss']))('a TLS server uses the certified successors on %s', async (target) => {
+it.each(['soft', 'nss'])('a TLS server uses the certified successors on %s', async (target) => {
   const requests = `requests-${target}`;
   mkdirSync(join(dir, requests));
   const stronger = ['-i', `folder=${requests}`, '-i', 'rsa_bits=3072', '-i', 'curve=P-384'];

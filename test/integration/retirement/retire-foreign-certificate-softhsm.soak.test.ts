@@ -1,4 +1,7 @@
-/** This test has a file of its own, because a process can load SoftHSM with only one folder of tokens. */
+/**
+ * This test has a file of its own, because a process can load SoftHSM with only one folder of tokens. In CI,
+ * cli/certificate-owners.long.test.ts has certificates of other keys.
+ */
 import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
