@@ -101,7 +101,8 @@ describe('a run that is killed with kill -9', () => {
     await expectChain(dir, String(status.run));
   });
 
-  it('moves every key pair to SoftHSM once, despite many kills', async () => {
+  // CI has this protection in "moves every key to SoftHSM once, despite many kills (verify: …)".
+  soakTest('moves every key pair to SoftHSM once, despite many kills', async () => {
     const count = sized(20, 100);
     const { dir, env } = softHsm;
     rmSync(join(dir, '.keyferry'), { recursive: true, force: true });

@@ -88,7 +88,7 @@ describe('a key whose retirement has begun', () => {
     expect(stdout).toMatch(/switch these uses on again.*a second migration from spare/);
   });
 
-  it('loses the copy that was made without its uses', async () => {
+  soakTest('loses the copy that was made without its uses', async () => {
     const fixture = await migrated({ isExportable: true });
     const step = await retireStep(fixture, 1);
     loseTarget(fixture);

@@ -50,7 +50,7 @@ const COMMON: readonly (readonly [string, Partial<ForeignWays>])[] = [
 ];
 
 describe('keyferry moves and verifies every type of key, and finds each again, with a service that has', () => {
-  it.each(everyNth(2, COMMON))('%s', async (_name, ways) => {
+  it.each(everyNth(4, COMMON))('%s', async (_name, ways) => {
     const keys = [newForeignKey({ description: 'theirs', state: 'Enabled', origin: 'AWS_KMS' }), newForeignKey({})];
     const fixture = await foreignFixture({ ways, keys, source: 'cluster', aes: 1, hmac: 1, pairs: ['rsa', 'P-384'] });
     const labels = ['payments-0001', 'payments-mac-1', 'payments-rsa', 'payments-P-384'];
@@ -187,10 +187,12 @@ describe('a service that lacks an operation or a key', () => {
     expect(statesOf(fixture)).toEqual(['PendingDeletion']);
   });
 
-  it.each([
-    ['GenerateMac', 'payments-mac-1'],
-    ['GetPublicKey', 'payments-P-384'],
-  ])('blocks the keys that cannot be compared: %s', async (operation, label) => {
+  it.each(
+    everyNth(2, [
+      ['GenerateMac', 'payments-mac-1'],
+      ['GetPublicKey', 'payments-P-384'],
+    ]),
+  )('blocks the keys that cannot be compared: %s', async (operation, label) => {
     const fixture = await foreignFixture({
       ways: { unsupportedOperations: [operation] },
       source: 'cluster',

@@ -12,7 +12,7 @@ import { NO_QUOTAS, SETTLED_AT_ONCE } from '../../support/kms/kms-route-files.ts
 import { simulated, trusting, work } from '../../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
 import { PRINTED_ACCOUNT, printedIamPolicy } from '../../support/repository/printed-policies.ts';
-import { everyNth, soakGroup } from '../../support/runner/sizes.ts';
+import { everyNth, soakGroup, soakTest } from '../../support/runner/sizes.ts';
 import { simulatedKeys } from '../../support/secrets/canary-simulated-keys.ts';
 import { VaultServer } from '../../support/vault/vault-server.ts';
 
@@ -88,7 +88,7 @@ async function failureOf(fixture: DekFixture, ...args: readonly string[]): Promi
 }
 
 describe('the IAM policy', () => {
-  test('is enough for keys with one use, successors, DEKs and escrow', async () => {
+  soakTest('is enough for keys with one use, successors, DEKs and escrow', async () => {
     const fixture = new DekFixture(simulated('source', 'pkcs11') + kmsEntry() + SPARE);
     await addKek(fixture);
     await generate(

@@ -112,8 +112,10 @@ const USES = { AES: 'encrypt-ecb', HMAC: 'mac', RSA: 'public-key', EC: 'public-k
 const TYPES = { AES: 'aes', HMAC: 'generic-secret', RSA: 'rsa', EC: 'ec' } as const;
 const salt = new Uint8Array(16);
 
-// CI has every source and every target, and a third of their combinations.
-const ROUTES = SOURCES.flatMap((source, turn) => everyNth(3, TARGETS, turn).map((target) => ({ source, target })));
+// CI has every source and every target once.
+const ROUTES = SOURCES.flatMap((source, turn) =>
+  everyNth(TARGETS.length, TARGETS, turn + 1).map((target) => ({ source, target })),
+);
 
 test.each(ROUTES)('from $source to $target', async ({ source, target }) => {
   const fixture = await aFixture(source, target);
@@ -177,9 +179,9 @@ test.each(ROUTES)('from $source to $target', async ({ source, target }) => {
   }
 });
 
-// CI has every source and every target, and a third of their combinations.
+// CI has every source and every target once.
 const REPLACEMENTS = REPLACED.flatMap((source, turn) =>
-  everyNth(3, TARGETS, turn).map((target) => ({ source, target })),
+  everyNth(TARGETS.length, TARGETS, turn + 1).map((target) => ({ source, target })),
 );
 
 test.each(REPLACEMENTS)('successors from $source to $target', async ({ source, target }) => {

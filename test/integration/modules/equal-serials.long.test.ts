@@ -8,7 +8,7 @@ import { vendorModule } from '../../support/modules/canary-module.ts';
 import { makeNssToken, type NssToken } from '../../support/modules/nss.ts';
 import { P11_KIT_CLIENT, serveToken } from '../../support/modules/p11-kit.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
-import { everyNth } from '../../support/runner/sizes.ts';
+import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const PIN = 'Abc-1234';
@@ -132,7 +132,7 @@ test('one NSS database is one device under every name, also beside a second data
     expect((await run(2, 'check', 'source', other)).stderr).toMatch(/are the same device|may be one device/);
 });
 
-test('a stored plan and its state directory keep an NSS database without a tag', async () => {
+soakTest('a stored plan and its state directory keep an NSS database without a tag', async () => {
   const { run, list, database } = project();
   const source = database('old');
   list({ source });

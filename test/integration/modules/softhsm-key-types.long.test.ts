@@ -13,6 +13,7 @@ import { makeNssToken } from '../../support/modules/nss.ts';
 import { writeCertificate } from '../../support/modules/object-kinds.ts';
 import { CK, CLASS, type Handle, MECHANISM, PlainModule, type Template } from '../../support/modules/plain-module.ts';
 import { makeSoftHsmToken, useSoftHsm } from '../../support/modules/softhsm.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 60_000 });
@@ -156,13 +157,18 @@ test('hsm-to-hsm moves what both devices support, under its own names, and refus
   expect(module.objects(session, [[CK.LABEL, 'des2']])).toEqual([]);
 });
 
-test('a pair whose halves have different names also moves to NSS, which wants the public key with the private one', async () => {
-  const args = ['run', 'hsm-to-hsm.yaml', '--device', 'target=nss', '-i', 'prefix=ksk', '--yes', '--json'];
-  expect(lastJson(await runCli(args, { cwd: dir, env }))).toMatchObject({ state: 'done', summary: { migrated: 1 } });
-  const { stdout } = await runCli(['keys', 'nss', '--json'], { cwd: dir, env });
-  const labels = (JSON.parse(stdout).keys as { label: string }[]).map(({ label }) => label);
-  expect(labels.sort()).toEqual(['ksk-private', 'ksk-public']);
-});
+// CI has this protection in "hsm-to-hsm moves what both devices support, under its own names, and refuses each other
+// key alone".
+soakTest(
+  'a pair whose halves have different names also moves to NSS, which wants the public key with the private one',
+  async () => {
+    const args = ['run', 'hsm-to-hsm.yaml', '--device', 'target=nss', '-i', 'prefix=ksk', '--yes', '--json'];
+    expect(lastJson(await runCli(args, { cwd: dir, env }))).toMatchObject({ state: 'done', summary: { migrated: 1 } });
+    const { stdout } = await runCli(['keys', 'nss', '--json'], { cwd: dir, env });
+    const labels = (JSON.parse(stdout).keys as { label: string }[]).map(({ label }) => label);
+    expect(labels.sort()).toEqual(['ksk-private', 'ksk-public']);
+  },
+);
 
 describe('certificates', () => {
   const folder = join(dir, 'authority');

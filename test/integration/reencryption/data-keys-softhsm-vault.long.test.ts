@@ -36,52 +36,55 @@ function openedBy(fixture: DekFixture, mount: string, { path, key }: Readonly<Re
   return Buffer.from(execFileSync('vault', args, { cwd: fixture.dir, env }).toString(), 'base64');
 }
 
-test('the program vault opens every data key that migrate has taken from SoftHSM, and they open their data', async () => {
-  const soft = makeSoftHsmToken({ label: 'old', pin: 'pin-48151623' });
-  onTestFinished(() => rmSync(soft.dir, { recursive: true, force: true }));
-  useSoftHsm(soft);
-  const kek = randomBytes(32);
-  const oracle = new TokenOracle(soft.module, soft.token, soft.pin);
-  oracle.make({ type: 'aes', label: 'payments', id: Buffer.of(1), extractable: false, value: kek });
-  oracle.close();
-  const target = await aMount('target', 'transit');
-  const source = `  source: { adapter: pkcs11, driver: pkcs11, module: ${soft.module}, token: old, pin: { env: PIN } }\n`;
-  const env = { SOFTHSM2_CONF: soft.conf, PIN: soft.pin, TARGET: target.token };
-  const fixture = new DekFixture(source + target.entry, env);
-  const data = new Map<string, Buffer>();
-  for (const algorithm of ['aes-kw', 'aes-kwp', 'aes-gcm', 'aes-cbc', 'aes-ecb'] as const) {
-    const [path, iv] = [`${algorithm}.key`, randomBytes({ 'aes-gcm': 12, 'aes-cbc': 16 }[algorithm as string] ?? 0)];
-    fixture.add({ path, key: 'payments', algorithm, iv: `0x${iv.toString('hex')}` }, (dataKey) => {
-      const cipher = createCipheriv('aes-256-gcm', dataKey, NONCE);
-      data.set(path, Buffer.concat([cipher.update(`the data of ${path}`), cipher.final(), cipher.getAuthTag()]));
-      return encryptKey(algorithm, kek, iv, dataKey);
-    });
-  }
-  fixture.describe(`deks: deks.csv\n${STATEMENT.replace(' }', ', allow_lost: "wrap,unwrap" }')}`);
-  const result = await fixture.migrate(0, '--allow-plaintext', '--cut-over');
-  expect(work(result)).toEqual({ replace: 1, deks: 5, 'cut-over': 5 });
-  expect(fixture.rows()).toHaveLength(5);
-  for (const row of fixture.rows()) {
-    expect(row).toMatchObject({ key: 'payments', algorithm: 'vault-transit', iv: '' });
-    const sealed = data.get(row.path ?? '') ?? Buffer.of();
-    const cipher = createDecipheriv('aes-256-gcm', openedBy(fixture, 'transit', row), NONCE);
-    cipher.setAuthTag(sealed.subarray(-16));
-    expect(`${cipher.update(sealed.subarray(0, -16))}${cipher.final()}`).toBe(`the data of ${row.path}`);
-  }
-  await fixture.json(0, 'verify');
-  expect(await server.names('transit')).toEqual(['payments']);
+// CI has this protection in integration/reencryption/service-data-keys.long.test.ts.
+soakTest(
+  'the program vault opens every data key that migrate has taken from SoftHSM, and they open their data',
+  async () => {
+    const soft = makeSoftHsmToken({ label: 'old', pin: 'pin-48151623' });
+    onTestFinished(() => rmSync(soft.dir, { recursive: true, force: true }));
+    useSoftHsm(soft);
+    const kek = randomBytes(32);
+    const oracle = new TokenOracle(soft.module, soft.token, soft.pin);
+    oracle.make({ type: 'aes', label: 'payments', id: Buffer.of(1), extractable: false, value: kek });
+    oracle.close();
+    const target = await aMount('target', 'transit');
+    const source = `  source: { adapter: pkcs11, driver: pkcs11, module: ${soft.module}, token: old, pin: { env: PIN } }\n`;
+    const env = { SOFTHSM2_CONF: soft.conf, PIN: soft.pin, TARGET: target.token };
+    const fixture = new DekFixture(source + target.entry, env);
+    const data = new Map<string, Buffer>();
+    for (const algorithm of ['aes-kw', 'aes-kwp', 'aes-gcm', 'aes-cbc', 'aes-ecb'] as const) {
+      const [path, iv] = [`${algorithm}.key`, randomBytes({ 'aes-gcm': 12, 'aes-cbc': 16 }[algorithm as string] ?? 0)];
+      fixture.add({ path, key: 'payments', algorithm, iv: `0x${iv.toString('hex')}` }, (dataKey) => {
+        const cipher = createCipheriv('aes-256-gcm', dataKey, NONCE);
+        data.set(path, Buffer.concat([cipher.update(`the data of ${path}`), cipher.final(), cipher.getAuthTag()]));
+        return encryptKey(algorithm, kek, iv, dataKey);
+      });
+    }
+    fixture.describe(`deks: deks.csv\n${STATEMENT.replace(' }', ', allow_lost: "wrap,unwrap" }')}`);
+    const result = await fixture.migrate(0, '--allow-plaintext', '--cut-over');
+    expect(work(result)).toEqual({ replace: 1, deks: 5, 'cut-over': 5 });
+    expect(fixture.rows()).toHaveLength(5);
+    for (const row of fixture.rows()) {
+      expect(row).toMatchObject({ key: 'payments', algorithm: 'vault-transit', iv: '' });
+      const sealed = data.get(row.path ?? '') ?? Buffer.of();
+      const cipher = createDecipheriv('aes-256-gcm', openedBy(fixture, 'transit', row), NONCE);
+      cipher.setAuthTag(sealed.subarray(-16));
+      expect(`${cipher.update(sealed.subarray(0, -16))}${cipher.final()}`).toBe(`the data of ${row.path}`);
+    }
+    await fixture.json(0, 'verify');
+    expect(await server.names('transit')).toEqual(['payments']);
 
-  // A key with the same name is no proof.
-  await server.call('POST', 'transit/keys/payments/config', { deletion_allowed: true });
-  await server.call('DELETE', 'transit/keys/payments');
-  await server.call('POST', 'transit/keys/payments');
-  expect((await fixture.keyferry('verify')).code).toBe(5);
-  expect((await fixture.keyferry('check')).code).toBe(5);
-  expect(fixture.leaks()).toEqual([]);
-});
+    // A key with the same name is no proof.
+    await server.call('POST', 'transit/keys/payments/config', { deletion_allowed: true });
+    await server.call('DELETE', 'transit/keys/payments');
+    await server.call('POST', 'transit/keys/payments');
+    expect((await fixture.keyferry('verify')).code).toBe(5);
+    expect((await fixture.keyferry('check')).code).toBe(5);
+    expect(fixture.leaks()).toEqual([]);
+  },
+);
 
-// CI has this protection in "the program vault opens every data key that migrate has taken from SoftHSM, and they open
-// their data".
+// CI has this protection in integration/reencryption/service-data-keys.long.test.ts.
 soakTest('old transit keys open their data keys of every version, also with RSA and with associated data', async () => {
   const [source, target] = [await aMount('source', 'old'), await aMount('target', 'new')];
   const env = { SOURCE: source.token, TARGET: target.token };

@@ -46,7 +46,7 @@ test('a worker whose device refuses every key stops, and the owner moves these k
   await expectWhole(fixture);
 });
 
-// In CI, the test above has a worker that returns its keys, and a test below has a device that breaks.
+// In CI, the test above has a worker that returns its keys.
 soakTest('a worker whose device breaks returns its keys', async () => {
   const fixture = await workerFixture(server);
   const owner = await fixture.startOwner();
@@ -73,7 +73,8 @@ soakTest('a worker that owns the run is stopped, and another one finishes the ru
   await expectWhole(fixture);
 });
 
-test('a worker finishes the run when the device of its owner breaks', async () => {
+// CI has this protection in "a worker whose device refuses every key stops, and the owner moves these keys".
+soakTest('a worker finishes the run when the device of its owner breaks', async () => {
   const fixture = await workerFixture(server);
   // The canary and the first batches need fewer calls.
   const owner = await fixture.startOwner(...fixture.withFaults('{ call: C_UnwrapKey, kind: gone, nth: 18 }'));

@@ -33,7 +33,8 @@ async function reportedKeys(dir: string, home: string): Promise<readonly string[
   );
 }
 
-test('the report of two machines is the same as the report of one machine, key by key', async () => {
+// CI has this protection in playbooks/whoever-runs-it.long.test.ts.
+soakTest('the report of two machines is the same as the report of one machine, key by key', async () => {
   const fixture = await workerFixture(server);
   const { dir } = fixture.migration;
   const copy = join(dir, 'copy');
