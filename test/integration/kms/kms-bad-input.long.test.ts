@@ -225,7 +225,8 @@ describe('errors that only the run shows', () => {
     expect(isOnSource(operator.fixture).filter((label) => label === 'kms-import')).toEqual([]);
   });
 
-  it('a day that passes during the import: the run asks again for whatever has expired', async () => {
+  // CI has this protection in workflows/renewal.long.test.ts.
+  soakTest('a day that passes during the import: the run asks again for whatever has expired', async () => {
     let refused = 0;
     let hasDayPassed = true;
     // The day passes at each request in turn, until a run ends before it.

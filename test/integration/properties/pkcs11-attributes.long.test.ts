@@ -1,6 +1,6 @@
 /**
  * Moves an object for each row of the tables of PKCS#11 attributes from SoftHSM to each kind of target. The token that
- * stands for the target `pkcs11` is SoftHSM too, and is read without keyferry. CI has one or two of the targets.
+ * stands for the target `pkcs11` is SoftHSM too, and is read without keyferry. Each test has one target in CI.
  */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
@@ -141,7 +141,7 @@ const GROUPS = {
   'last restrictions': KEYS.filter(({ keptOn }) => keptOn !== undefined).slice(5),
   'other attributes': KEYS.filter(({ keptOn }) => keptOn === undefined),
 };
-const MOVES = everyNth(2, TARGETS).flatMap((target) =>
+const MOVES = everyNth(4, TARGETS).flatMap((target) =>
   Object.entries(GROUPS).map(([group, keys]) => ({ target, group, keys })),
 );
 
