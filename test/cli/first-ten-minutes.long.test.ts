@@ -9,6 +9,7 @@ import { type CliOptions, startCli } from '../support/cli/built-cli.ts';
 import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 import { signFile } from '../support/migration/sign-file.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const COLUMNS = 100;
 const ROWS = 40;
@@ -40,75 +41,82 @@ const ctrlC = (nth: number): CliOptions['signals'] => [
   { signal: 'SIGINT', kind: 'intent', action: 'unwrap-key', nth, isStored: true },
 ];
 
-test('list, show, dry run, run, Ctrl-C, status, resume, graph and report each fit and name the next command', async () => {
-  const { cwd, piped, read } = await aFolder();
-  await piped('simulator fill classic --count 500 --prefix payments-');
-  const type = async (
-    line: string,
-    { code = 0, rows = ROWS, ...options }: Partial<CliOptions> & { code?: number; rows?: number } = {},
-  ) => {
-    const result = await startCli(line.split(' '), { cwd, launcher: TERMINAL, env: { TERM: 'xterm' }, ...options })
-      .result;
-    const screen = visible(result.stdout);
-    expect(result.code, screen).toBe(code);
-    const heights = screen
-      .trimEnd()
-      .split('\n')
-      .map((row) => Math.max(1, Math.ceil(displayWidth(row) / COLUMNS)));
-    expect(
-      heights.reduce((sum, height) => sum + height),
-      screen,
-    ).toBeLessThanOrEqual(rows);
-    const commands = screen.match(/(?<=^ {2}(?:Next|To [^:]+): keyferry ).*/gm) ?? [];
-    expect(commands, screen).not.toEqual([]);
-    return { screen, commands, last: commands.at(-1) ?? '' };
-  };
+soakTest(
+  'list, show, dry run, run, Ctrl-C, status, resume, graph and report each fit and name the next command',
+  async () => {
+    const { cwd, piped, read } = await aFolder();
+    await piped('simulator fill classic --count 500 --prefix payments-');
+    const type = async (
+      line: string,
+      { code = 0, rows = ROWS, ...options }: Partial<CliOptions> & { code?: number; rows?: number } = {},
+    ) => {
+      const result = await startCli(line.split(' '), { cwd, launcher: TERMINAL, env: { TERM: 'xterm' }, ...options })
+        .result;
+      const screen = visible(result.stdout);
+      expect(result.code, screen).toBe(code);
+      const heights = screen
+        .trimEnd()
+        .split('\n')
+        .map((row) => Math.max(1, Math.ceil(displayWidth(row) / COLUMNS)));
+      expect(
+        heights.reduce((sum, height) => sum + height),
+        screen,
+      ).toBeLessThanOrEqual(rows);
+      const commands = screen.match(/(?<=^ {2}(?:Next|To [^:]+): keyferry ).*/gm) ?? [];
+      expect(commands, screen).not.toEqual([]);
+      return { screen, commands, last: commands.at(-1) ?? '' };
+    };
 
-  const list = await type('playbooks');
-  expect(list.screen.match(/(?<=^ {2})[a-z-]+(?= {2})/gm)?.slice(0, 2)).toEqual(['to-hsm', 'to-kms']);
-  const shown = await type(list.last, { rows: Number.POSITIVE_INFINITY });
-  expect(shown.screen).toContain('do: target.unwrap-key');
-  const dryRun = await type(shown.last);
-  expect(dryRun.screen).toMatch(/500 of 500 keys will move.*\n.*its digest is new each time/);
+    const list = await type('playbooks');
+    expect(list.screen.match(/(?<=^ {2})[a-z-]+(?= {2})/gm)?.slice(0, 2)).toEqual(['to-hsm', 'to-kms']);
+    const shown = await type(list.last, { rows: Number.POSITIVE_INFINITY });
+    expect(shown.screen).toContain('do: target.unwrap-key');
+    const dryRun = await type(shown.last);
+    expect(dryRun.screen).toMatch(/500 of 500 keys will move.*\n.*its digest is new each time/);
 
-  const paused = await type(dryRun.last, { code: 130, answers: [['Move 500 keys? [y/N]', 'y']], signals: ctrlC(30) });
-  const [counts = '', ...numbers] = /(\d+) migrated, (\d+) on (?:its|their) way, (\d+) to do/.exec(paused.screen) ?? [];
-  const [migrated = 0, onTheirWay = 0, toDo = 0] = numbers.map(Number);
-  const copies = async (): Promise<number> => (await piped('keys cluster')).stdout.match(/^payments-/gm)?.length ?? 0;
-  expect([migrated + onTheirWay + toDo, migrated + onTheirWay], paused.screen).toEqual([500, await copies()]);
-  const status = await type('status');
-  expect([status.screen, status.commands[0]]).toEqual([expect.stringContaining(counts), paused.last]);
-  await piped('graph --run latest --out graph.html');
-  expect(read('graph.html')).toMatch(/moving<\/b><strong>stopped here.*paused<\/b><strong>the run is here/s);
-  expect(read('graph.html')).toMatch(
-    RegExp(`>unwrap-key</text>\\s*<text class="mark"[^>]*>${onTheirWay} keys? got this far`),
-  );
+    const paused = await type(dryRun.last, { code: 130, answers: [['Move 500 keys? [y/N]', 'y']], signals: ctrlC(30) });
+    const [counts = '', ...numbers] =
+      /(\d+) migrated, (\d+) on (?:its|their) way, (\d+) to do/.exec(paused.screen) ?? [];
+    const [migrated = 0, onTheirWay = 0, toDo = 0] = numbers.map(Number);
+    const copies = async (): Promise<number> => (await piped('keys cluster')).stdout.match(/^payments-/gm)?.length ?? 0;
+    expect([migrated + onTheirWay + toDo, migrated + onTheirWay], paused.screen).toEqual([500, await copies()]);
+    const status = await type('status');
+    expect([status.screen, status.commands[0]]).toEqual([expect.stringContaining(counts), paused.last]);
+    await piped('graph --run latest --out graph.html');
+    expect(read('graph.html')).toMatch(/moving<\/b><strong>stopped here.*paused<\/b><strong>the run is here/s);
+    expect(read('graph.html')).toMatch(
+      RegExp(`>unwrap-key</text>\\s*<text class="mark"[^>]*>${onTheirWay} keys? got this far`),
+    );
 
-  expect((await type(paused.last)).screen).toContain('500 migrated');
-  expect(await copies()).toBe(500);
-  const graph = await type('graph');
-  expect(graph.screen).toMatch(
-    /planned.*\n.*preparing[\s\S]* done .*\n.*THE RUN IS HERE[\s\S]*wrap-key.*\n.*target\.unwrap-key/,
-  );
-  const report = await type(graph.last);
-  expect(report.screen).toContain('500 keys: 500 migrated');
-  for (const command of report.commands) await piped(command);
-  expect(read('report.csv')).toBe((await piped('report')).stdout);
-  expect(read('report.html')).toContain('500 of 500 keys');
-  expect((await piped('graph classic-to-cloudhsm')).stdout).toMatch(/^%% the run\nstateDiagram-v2/);
-});
+    expect((await type(paused.last)).screen).toContain('500 migrated');
+    expect(await copies()).toBe(500);
+    const graph = await type('graph');
+    expect(graph.screen).toMatch(
+      /planned.*\n.*preparing[\s\S]* done .*\n.*THE RUN IS HERE[\s\S]*wrap-key.*\n.*target\.unwrap-key/,
+    );
+    const report = await type(graph.last);
+    expect(report.screen).toContain('500 keys: 500 migrated');
+    for (const command of report.commands) await piped(command);
+    expect(read('report.csv')).toBe((await piped('report')).stdout);
+    expect(read('report.html')).toContain('500 of 500 keys');
+    expect((await piped('graph classic-to-cloudhsm')).stdout).toMatch(/^%% the run\nstateDiagram-v2/);
+  },
+);
 
-test('resume latest finds the paused run behind a newer one that is done, and only names it to a script', async () => {
-  const { cwd, piped } = await aFolder();
-  await piped('simulator fill classic --count 3 --prefix payments-');
-  await startCli(['run', 'classic-to-cloudhsm', '--yes'], { cwd, signals: ctrlC(1) }).result;
-  const { run } = (await piped('status --json')).json;
-  await piped('run classic-to-cloudhsm --yes');
-  expect((await piped('resume latest', 2)).stderr).toContain(`keyferry resume ${run}`);
-  expect((await startCli(['resume', 'latest'], { cwd, launcher: TERMINAL }).result).code).toBe(0);
-  expect((await piped(`status ${run} --json`)).json.state).toBe('done');
-  expect((await piped('resume latest', 2)).stderr).toContain('[run-finished]');
-});
+soakTest(
+  'resume latest finds the paused run behind a newer one that is done, and only names it to a script',
+  async () => {
+    const { cwd, piped } = await aFolder();
+    await piped('simulator fill classic --count 3 --prefix payments-');
+    await startCli(['run', 'classic-to-cloudhsm', '--yes'], { cwd, signals: ctrlC(1) }).result;
+    const { run } = (await piped('status --json')).json;
+    await piped('run classic-to-cloudhsm --yes');
+    expect((await piped('resume latest', 2)).stderr).toContain(`keyferry resume ${run}`);
+    expect((await startCli(['resume', 'latest'], { cwd, launcher: TERMINAL }).result).code).toBe(0);
+    expect((await piped(`status ${run} --json`)).json.state).toBe('done');
+    expect((await piped('resume latest', 2)).stderr).toContain('[run-finished]');
+  },
+);
 
 test('resume latest only names an older run that destroys keys', async () => {
   const { cwd, piped } = await aFolder();
@@ -124,7 +132,7 @@ test('resume latest only names an older run that destroys keys', async () => {
   expect((await piped(`status ${run} --json`)).json.state).toBe('paused');
 });
 
-test('the temporary keys of a paused migration are on devices, and not on the roles of its playbook', async () => {
+soakTest('the temporary keys of a paused migration are on devices, and not on the roles of its playbook', async () => {
   const { cwd, piped } = await aFolder();
   await piped('simulator fill classic --count 3 --prefix payments-');
   const { stdout } = await startCli(['migrate', '--yes'], { cwd, signals: ctrlC(1) }).result;
@@ -151,7 +159,7 @@ test('the block to paste has no active statement while its manifest is commented
   expect(stdout).not.toMatch(/^ *elsewhere:/m);
 });
 
-test.each([
+soakTest.each([
   ['luna-classic', 'classic'],
   ['cloudhsm', 'cluster'],
   ['yubihsm', 'token'],
@@ -168,21 +176,24 @@ test.each([
   );
 });
 
-test('a simulated Luna stores the certificates of sample pairs, and a new cluster refuses before any key', async () => {
-  const { piped } = await aFolder();
-  await piped('simulator fill classic --count 1 --prefix bare- --type ec-p256');
-  await piped('simulator fill classic --count 1 --prefix web- --type ec-p256 --certificates');
-  await piped('simulator fill classic --count 1 --certificates', 2);
-  const { stdout } = await piped('migrate --dry-run -i subject=CN={label}');
-  expect(stdout).toContain('1 signing key with a self-signed certificate: web-0001.');
-  const refused = await piped('simulator fill cluster --count 1 --type ec-p256 --certificates', 7);
-  expect([refused.stderr, (await piped('keys cluster --json')).json.keys]).toEqual([
-    expect.stringContaining('certificate-storage'),
-    [],
-  ]);
-});
+soakTest(
+  'a simulated Luna stores the certificates of sample pairs, and a new cluster refuses before any key',
+  async () => {
+    const { piped } = await aFolder();
+    await piped('simulator fill classic --count 1 --prefix bare- --type ec-p256');
+    await piped('simulator fill classic --count 1 --prefix web- --type ec-p256 --certificates');
+    await piped('simulator fill classic --count 1 --certificates', 2);
+    const { stdout } = await piped('migrate --dry-run -i subject=CN={label}');
+    expect(stdout).toContain('1 signing key with a self-signed certificate: web-0001.');
+    const refused = await piped('simulator fill cluster --count 1 --type ec-p256 --certificates', 7);
+    expect([refused.stderr, (await piped('keys cluster --json')).json.keys]).toEqual([
+      expect.stringContaining('certificate-storage'),
+      [],
+    ]);
+  },
+);
 
-test('validate and plan advise the comparison that a key service can make', async () => {
+soakTest('validate and plan advise the comparison that a key service can make', async () => {
   const { cwd, piped } = await aFolder('luna-classic', 'kms');
   const playbook = parse((await piped('playbooks classic-to-kms')).stdout);
   const write = (...more: readonly object[]): void => {
@@ -212,14 +223,14 @@ test('validate and plan advise the comparison that a key service can make', asyn
   expect((await piped('plan own.yaml --format html', 3)).stdout.match(/(?<=<h2>)[^<]+/)?.[0]).toBe('What is blocked');
 });
 
-test('the page of a migration begins with what is blocked', async () => {
+soakTest('the page of a migration begins with what is blocked', async () => {
   const { piped, read } = await aFolder();
   await piped('simulator fill classic --count 1 --type ec-p256 --nonextractable-share 1');
   await piped('migrate --html plan.html', 3);
   expect(read('plan.html').match(/(?<=<h2>)[^<]+/)?.[0]).toBe('What is blocked');
 });
 
-test('approve suggests migrate if migrate has begun the run', async () => {
+soakTest('approve suggests migrate if migrate has begun the run', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pay-', 1);
   const playbook = parse((await fixture.keyferry('playbooks', 'to-hsm')).stdout);

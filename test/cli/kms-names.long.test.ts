@@ -5,6 +5,7 @@ import { yubiHsm } from '../sequences/names/yubihsm.ts';
 import { type ServedTarget, servedTarget } from '../support/kms/served-target.ts';
 import { aCipher, YubiHsmToKms } from '../support/kms/yubihsm-to-kms.ts';
 import { work } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 import { aSigner, asAdministrator, UNUSED } from '../support/yubihsm/working-keys.ts';
 
 const SIGNING = { KeySpec: 'ECC_NIST_P256', KeyUsage: 'SIGN_VERIFY' };
@@ -61,7 +62,7 @@ test('check does not say that KMS has the material of a key that was created aga
   for (const _ of [1, 2]) expect(await reason()).toMatch(/^it differs from the key with this name whose material/);
 });
 
-test('a survey does not replace an exportable key whose alias another key takes', async () => {
+soakTest('a survey does not replace an exportable key whose alias another key takes', async () => {
   const kms = await servedTarget();
   await kms.prepare('alias/keyferry/taken', SIGNING);
   const fixture = await new YubiHsmToKms(kms).generate(aSigner('seal', 1), aSigner('seal', 2), aSigner('taken', 3));
@@ -103,30 +104,36 @@ test('a prepared key that does not fit blocks its key', async () => {
   expect([await stateOf(kms, id), await keyCount(kms)]).toEqual(['PendingImport', 4]);
 });
 
-test('a taken alias blocks an AES key until it gets another name, and a later kms-key gets a copy too', async () => {
-  const kms = await servedTarget();
-  await kms.prepare('alias/keyferry/disk');
-  const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10));
-  expect(await fixture.screen()).toMatch(/alias\/keyferry\/disk will not be moved: .* new-label/);
-  expect(await keyCount(kms)).toBe(1);
-  expect(await fixture.screen('--dry-run', '-i', 'alias_prefix=alias/site-b/')).toContain('gets alias/site-b/disk');
-  fixture.list('label,new-label\ndisk,disk-b', ESCROW);
-  const { runs } = await fixture.migrate(0, '--allow-plaintext');
-  const { KeyId } = await kms.describe('disk-b');
+// CI has this protection in integration/kms/kms-bad-input.long.test.ts.
+soakTest(
+  'a taken alias blocks an AES key until it gets another name, and a later kms-key gets a copy too',
+  async () => {
+    const kms = await servedTarget();
+    await kms.prepare('alias/keyferry/disk');
+    const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10));
+    expect(await fixture.screen()).toMatch(/alias\/keyferry\/disk will not be moved: .* new-label/);
+    expect(await keyCount(kms)).toBe(1);
+    expect(await fixture.screen('--dry-run', '-i', 'alias_prefix=alias/site-b/')).toContain('gets alias/site-b/disk');
+    fixture.list('label,new-label\ndisk,disk-b', ESCROW);
+    const { runs } = await fixture.migrate(0, '--allow-plaintext');
+    const { KeyId } = await kms.describe('disk-b');
 
-  const TagKeys = ['keyferry:attempt', 'keyferry:source', 'keyferry:label'];
-  await kms.ask('UntagResource', { KeyId, TagKeys });
-  const rollback = await fixture.keyferry('rollback', runs.at(-1)?.run ?? '', '--yes');
-  expect(`${rollback.stdout}${rollback.stderr}`.replaceAll(/\s+/g, ' ')).toContain('has lost the tag keyferry:attempt');
-  expect(await fixture.migrate(0, '-i', 'replace_alias=true')).toMatchObject({ runs: [] });
+    const TagKeys = ['keyferry:attempt', 'keyferry:source', 'keyferry:label'];
+    await kms.ask('UntagResource', { KeyId, TagKeys });
+    const rollback = await fixture.keyferry('rollback', runs.at(-1)?.run ?? '', '--yes');
+    expect(`${rollback.stdout}${rollback.stderr}`.replaceAll(/\s+/g, ' ')).toContain(
+      'has lost the tag keyferry:attempt',
+    );
+    expect(await fixture.migrate(0, '-i', 'replace_alias=true')).toMatchObject({ runs: [] });
 
-  const prepared = await kms.prepare('alias/app/disk');
-  fixture.list('label,new-label,kms-key\ndisk,disk-b,alias/app/disk', ESCROW);
-  expect((await fixture.keyferry('check')).stdout).toContain('but its kms-key is alias/app/disk');
-  expect(await fixture.screen()).toContain(`gets a second copy: the KMS key ${KeyId} has the first one`);
-  await fixture.json(0, 'check');
-  expect(await fixture.mapping()).toMatchObject([{ new_id: prepared, alias: 'alias/app/disk' }]);
-});
+    const prepared = await kms.prepare('alias/app/disk');
+    fixture.list('label,new-label,kms-key\ndisk,disk-b,alias/app/disk', ESCROW);
+    expect((await fixture.keyferry('check')).stdout).toContain('but its kms-key is alias/app/disk');
+    expect(await fixture.screen()).toContain(`gets a second copy: the KMS key ${KeyId} has the first one`);
+    await fixture.json(0, 'check');
+    expect(await fixture.mapping()).toMatchObject([{ new_id: prepared, alias: 'alias/app/disk' }]);
+  },
+);
 
 test('a key that was generated again under its name inherits no copy', async () => {
   const kms = await servedTarget();
@@ -147,7 +154,8 @@ test('a key that was generated again under its name inherits no copy', async () 
   expect(await stateOf(kms, KeyId)).toBe('Enabled');
 });
 
-test('a renamed key of a YubiHSM keeps its prepared key, up to its destruction and the evidence', async () => {
+// CI has this protection in "prepared keys get their material, and nothing else about them changes".
+soakTest('a renamed key of a YubiHSM keeps its prepared key, up to its destruction and the evidence', async () => {
   const kms = await servedTarget();
   const [disk, seal] = [await kms.prepare('alias/app/disk'), await kms.prepare('alias/app/seal', SIGNING)];
   const fixture = await new YubiHsmToKms(kms).generate(aCipher('disk', 0x10), aSigner('seal', 0x11));
