@@ -6,7 +6,7 @@ import { createCipheriv, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import { lastJson } from '../../support/cli/built-cli.ts';
+import { lastJson, startCli } from '../../support/cli/built-cli.ts';
 import { type EncryptedFiles, sha256 } from '../../support/files/encrypted-files.ts';
 import { filesDevice } from '../../support/files/file-actions.ts';
 import { withoutRoomFor } from '../../support/files/full-disk.ts';
@@ -152,7 +152,13 @@ test('another file with the name of the new manifest blocks the plan, or makes t
   const refused = await cli('run', 'commit-data', ...MANIFEST, '--yes', '--skip-blocked');
   expect([refused.code, existsSync(at('file-a.original'))]).toEqual([3, false]);
   expect(refused.stderr).toContain('cannot be read as a manifest');
-  const late = await cli('run', 'file.plan', '--yes', '--json');
+  expect([(await cli('run', 'file.plan', '--yes')).code, existsSync(at('file-a.original'))]).toEqual([3, false]);
+
+  rmSync(at(NEW));
+  const signals = [{ signal: 'SIGKILL', kind: 'intent', nth: 1, isStored: true }] as const;
+  await startCli(['run', 'file.plan', '--yes', '-d', fixture.devices], { cwd: fixture.dir, signals }).result;
+  writeFileSync(at(NEW), 'my notes\n');
+  const late = await cli('resume', '--json');
   expect([late.code, textOf(NEW)]).toEqual([1, 'my notes\n']);
   expect(encryptedFiles.wrongFiles(`${NEW}.${lastJson(late).run}`)).toEqual([]);
 });
