@@ -2,8 +2,9 @@
  * Loaded with NODE_OPTIONS, so that the device hosts get it too. When a host has answered a certain call of a trial, it
  * kills the command and itself. Neither can clean up then.
  */
-import { NativeCryptoki } from '../../../dist/joined/native-cryptoki.js';
+
 import { TRIAL_LABEL } from '../../../dist/device/trial.js';
+import { NativeCryptoki } from '../../../dist/joined/native-cryptoki.js';
 
 const lastCall = new URL(import.meta.url).searchParams.get('after');
 const hasTrialLabel = (template) =>
