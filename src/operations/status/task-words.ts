@@ -100,7 +100,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `"${from.name}" is still needed for ${which(task, 'object')}, because "${to.name}" is simulated. Only a real device can take the place of "${from.name}".`,
   decision: needInWords,
   blocked: (_task, { from }) =>
-    `The migration asks for work that the plan has blocked. Keep "${from.name}" until you have removed the cause, or have taken that work out of the migration.`,
+    `The plan has blocked some work. Keep "${from.name}" until a new plan blocks nothing. If the migration still asks for that work, remove the cause or take the work out of the migration.`,
   certificates,
   'changed-certificates': (task) =>
     `The new certificates of ${oldKeys(task)} differ from the requests or are not valid, so keyferry rejects them.`,
