@@ -267,7 +267,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
   };
 }
 
-/** Rejects with `plan-blocked`. A run may be older than the devices file, and no plan looks at its begun items. */
+/** Rejects with `plan-blocked`. A stored plan may be older than the devices file, and a leak stops all of it. */
 export async function requireNoLeak(
   { playbook, inputs, leaks }: BoundPlaybook,
   items: AsyncIterable<PlanItem> | Iterable<PlanItem>,

@@ -31,7 +31,7 @@ import { placeOfProject } from '../project/find-project.ts';
 import { runsIn } from '../project/find-run.ts';
 import { readPlaybook } from '../project/named-playbook.ts';
 import { namedPlaybook, packageVersion } from '../project/package-files.ts';
-import { type BoundPlaybook, bindPlaybook, pinnedPlaybook } from './bound-playbook.ts';
+import { type BoundPlaybook, bindPlaybook, pinnedPlaybook, requireNoLeak } from './bound-playbook.ts';
 import { recordWorkingKeys } from './record-refusal.ts';
 import type { ReadyRun } from './start-run.ts';
 
@@ -247,6 +247,7 @@ async function withPlanFile<Result>(
   const bound = await bindPlaybook(caller, playbook, bind);
   try {
     requirePlannedDevices(plan.head, bound);
+    await requireNoLeak(bound, plan.items);
     await bound.claimItems(() => plan.items);
     return await use({ bound, run, plan, ...(await planFileAgain(caller, plan, bound, options)) });
   } finally {
