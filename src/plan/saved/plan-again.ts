@@ -27,9 +27,11 @@ import { nameOf, pinOf } from './pinned-items.ts';
 
 /**
  * An item does not run if the two plans disagree about it, or if its work has been done meanwhile. `isWithdrawn`: its
- * migration no longer wants it, so no plan was needed.
+ * migration no longer wants it, so no plan was needed. `isSameObject`: the second plan has found the object unchanged.
  */
-export type Objection = { readonly reason: string; readonly isWithdrawn?: true } | { readonly copy: ArrivedCopy };
+export type Objection =
+  | { readonly reason: string; readonly isWithdrawn?: true; readonly isSameObject?: boolean }
+  | { readonly copy: ArrivedCopy };
 
 /** Has the indexes of the items in the stored plan. */
 export type Objections = ReadonlyMap<number, Objection>;
@@ -145,11 +147,13 @@ export async function objectionsTo(
     const now = second?.source.kind === 'key' ? second.source.record : byName.get(nameOf(item));
     const isReplaced = source.kind === 'key' && now !== undefined && isOtherKey(source.record, now);
     const copy = second === undefined || isReplaced ? undefined : copies.get(second.key);
+    const hasChanged = second === undefined || objectDifference(item, second, playbook.each) !== null;
     objections.set(
       index,
-      copy === undefined ? { reason: reason ?? whyMissing(item, now, playbook) } : objectionFor(copy),
+      copy === undefined
+        ? { reason: reason ?? whyMissing(item, now, playbook), isSameObject: !hasChanged }
+        : objectionFor(copy),
     );
-    const hasChanged = second === undefined || objectDifference(item, second, playbook.each) !== null;
     if (source.kind === 'key' && hasChanged && !isReplaced && copy === undefined && !item.isUnproven)
       changedKeys.push(item);
   }

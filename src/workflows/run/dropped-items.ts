@@ -16,12 +16,15 @@ export function dropError(reason: string, { migration }: PlanHead): KeyferryErro
   return new KeyferryError('key-stale', reason, { hint });
 }
 
-/** A dropped item fails, unless people have withdrawn it, or `migrate` makes a new plan for it by itself. */
+/**
+ * A dropped item fails, unless people have withdrawn it or its migration makes a new plan for it. A retirement cannot
+ * do that for a key that is gone or has changed.
+ */
 export function entryOf(item: number, objection: Objection, plan: PlanHead): Extract<Entry, { kind: 'item' }> {
   const entry = { kind: 'item', item, verification: null } as const;
   if ('reason' in objection) {
-    const isOfMigrate = plan.migration !== undefined && !isRetiring(stageOf(plan));
-    const state = objection.isWithdrawn || isOfMigrate ? 'skipped' : 'failed';
+    const isPlannedAnew = plan.migration !== undefined && (objection.isSameObject || !isRetiring(stageOf(plan)));
+    const state = objection.isWithdrawn || isPlannedAnew ? 'skipped' : 'failed';
     return {
       ...entry,
       state,

@@ -86,7 +86,9 @@ describe('a key that the target has got meanwhile', () => {
   });
 
   test('is no copy of another key that has taken the name on the source', async () => {
-    expect(await objectionTo(withFirst({ material: 'swapped' }), true)).toEqual([[0, { reason: OTHER_KEY }]]);
+    expect(await objectionTo(withFirst({ material: 'swapped' }), true)).toEqual([
+      [0, { reason: OTHER_KEY, isSameObject: false }],
+    ]);
   });
 });
 
@@ -116,8 +118,8 @@ test('the second plan objects to files that are larger or missing', async () => 
   rmSync(join(folder, 'b.bin'));
   writeFileSync(join(folder, 'd.bin'), 'x');
   expect([...(await again(made, playbook))]).toEqual([
-    [0, { reason: 'the file had 1 bytes and has 6' }],
-    [1, { reason: 'the file no longer exists' }],
+    [0, { reason: 'the file had 1 bytes and has 6', isSameObject: false }],
+    [1, { reason: 'the file no longer exists', isSameObject: false }],
   ]);
 });
 
