@@ -212,9 +212,9 @@ test('every change since the plan is noticed: of a file with the same size, and 
   utimesSync(join(manifest, '../a'), 1, new Date('2030-01-02T03:04:05Z'));
   writeFileSync(manifest, 'path,key,iv\na,k,00\nb,k,ff\n');
   expect([...(await again())]).toEqual([
-    [0, { reason: 'the file was changed at 2030-01-02T03:04:05.000Z' }],
-    [1, { reason: 'its row in the manifest has changed: iv' }],
-    [2, { reason: 'the manifest no longer lists it' }],
+    [0, { reason: 'the file was changed at 2030-01-02T03:04:05.000Z', isSameObject: false }],
+    [1, { reason: 'its row in the manifest has changed: iv', isSameObject: true }],
+    [2, { reason: 'the manifest no longer lists it', isSameObject: false }],
   ]);
 });
 
