@@ -2,6 +2,7 @@
  * Runs every playbook in playbooks/ from the command line, to its end on simulated devices. The test fails if a
  * playbook has no scenario here, or if a scenario has no playbook.
  */
+
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -40,8 +41,14 @@ import {
   withTokens,
   withVaults,
 } from './support/playbooks/playbook-fixture.ts';
-import { DELETING_WRAPPING_PAIR, RUNS_ON_CLUSTER, withWrappingPair } from './support/playbooks/playbook-runs.ts';
+import {
+  DELETING_WRAPPING_PAIR,
+  RUNS_ON_CLUSTER,
+  withWithdrawnVersions,
+  withWrappingPair,
+} from './support/playbooks/playbook-runs.ts';
 import { errorOf } from './support/secrets/canary-refusals.ts';
+import { callVault } from './support/vault/simulated-vault.ts';
 
 /** Eight keys, two of which are not extractable. After the run, the target has the six others and nothing more. */
 async function migration(
@@ -321,6 +328,11 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
   'vault-to-vault.yaml': (fixture) => {
     withVaults(fixture, 'vault');
     return migration(fixture, 'vault-to-vault.yaml', ['source', 'target']);
+  },
+  'vault-settings.yaml': async (fixture) => {
+    await withWithdrawnVersions(fixture);
+    await fixture.run('vault-settings.yaml');
+    expect(callVault(join(fixture.dir, 'state/target'), 'orders')).toMatchObject({ min_decryption_version: 2 });
   },
   'to-kms.yaml': async (fixture) => {
     withAccount(fixture, 'source', 'pkcs11');

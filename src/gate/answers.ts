@@ -14,6 +14,7 @@ export const CAUSES = {
   'no-fixed-hash': 'it has no copy or successor in AWS KMS that is an HMAC key',
   'no-prepared-key': 'no list names a prepared key for it in AWS KMS',
   'no-listed-usage': 'no list chooses a usage for it in AWS KMS',
+  'no-later-setting': 'it has no copy in another Vault that needs a limit or an automatic rotation',
   'no-certificate': 'its device has no certificate for it',
   'certificates-stay': 'its certificates stay on the old device',
   'no-listed-file': 'no list names a file that is encrypted with it',

@@ -99,6 +99,7 @@ async function readKey(context: GateContext, question: KeyQuestion): Promise<Key
   const writtenLosses = ledger.lossesOf(namedKey(record));
   const search: SubstituteSearch = {
     old,
+    own,
     others: stays.devices,
     renamed: renamedVersions(context, record, own),
     listedName: () => chosenName(ledger, record),

@@ -12,6 +12,7 @@ import { CERTIFICATE_REMEDIES, certificates, foreseeCertificates } from './needs
 import { escrow } from './needs/escrow.ts';
 import { foreseeHash, HASH_REMEDIES, hmacHash } from './needs/hmac-hash.ts';
 import { foreseeKey, KEY_REMEDIES, keyItself } from './needs/key-itself.ts';
+import { laterSettings, SETTING_REMEDIES } from './needs/later-settings.ts';
 import { FILE_REMEDIES, foreseeFiles, listedFiles } from './needs/listed-files.ts';
 import { listedUsage } from './needs/listed-usage.ts';
 import { NAME_REMEDIES, names } from './needs/names.ts';
@@ -162,6 +163,14 @@ export const NEEDS = {
     isAboutCopy: true,
     judge: names,
     remedies: NAME_REMEDIES,
+  }),
+  settings: need({
+    title: 'limits and rotation in Vault',
+    blocks: WITH_SUBSTITUTE,
+    warns: [],
+    isAboutCopy: true,
+    judge: laterSettings,
+    remedies: SETTING_REMEDIES,
   }),
   // These three needs come late, because `retire` takes a key that is open only here through step 2.
   applications: need({

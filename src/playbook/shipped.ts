@@ -24,6 +24,7 @@ export const SHIPPED = {
   'to-kms': { job: 'move', route: { from: 'key-source', to: 'kms', isGeneral: true } },
   'to-vault': { job: 'move', route: { from: 'key-source', to: 'vault', isGeneral: true } },
   'vault-to-vault': { job: 'move', route: { from: 'vault', to: 'vault', isGeneral: true, keepsVersions: true } },
+  'vault-settings': { job: 'move' },
   'classic-to-cloudhsm': { job: 'move', route: { from: 'luna-classic', to: 'cloudhsm' } },
   'classic-to-kms': { job: 'move', route: { from: 'luna-classic', to: 'kms' } },
   'cloudhsm-to-kms': { job: 'move', route: { from: 'cloudhsm', to: 'kms' } },

@@ -1,7 +1,7 @@
 /** The one table of the stages of a migration. Stored plans have their names, so a released name never changes. */
 import type { ShippedName } from './shipped.ts';
 
-type StageKind = 'copy' | 'replace' | 'certify' | 'convert' | 'commit' | 'share' | 'retire';
+type StageKind = 'copy' | 'replace' | 'certify' | 'convert' | 'commit' | 'configure' | 'share' | 'retire';
 
 interface Row {
   readonly kind: StageKind;
@@ -25,6 +25,8 @@ const TABLE = {
   data: { kind: 'convert', playbook: 'reencrypt-data', needs: KEY_STAGES, sets: 'manifest' },
   deks: { kind: 'convert', playbook: 'rewrap-data-keys', needs: KEY_STAGES, sets: 'manifest' },
   'cut-over': { kind: 'commit', playbook: 'commit-data', needs: ['data', 'deks'], sets: 'manifest' },
+  limits: { kind: 'configure', playbook: 'vault-settings', needs: ['move'], sets: 'settings' },
+  rotation: { kind: 'configure', playbook: 'vault-settings', needs: ['move'], sets: 'settings' },
   share: { kind: 'share', playbook: 'share-keys', sets: 'user' },
   'retire-1': { kind: 'retire', playbook: 'retire-keys-1-stop-encrypting' },
   'retire-2': { kind: 'retire', playbook: 'retire-keys-2-stop-decrypting' },
@@ -45,6 +47,11 @@ const kindOf = (stage: string): StageKind => (Object.hasOwn(TABLE, stage) ? TABL
 
 export const isReplacing = (stage: string): boolean => kindOf(stage) === 'replace';
 export const isRetiring = (stage: string): boolean => kindOf(stage) === 'retire';
+
+export const isConfiguring = (stage: string): boolean => kindOf(stage) === 'configure';
+
+/** True for the stages that run only with `--cut-over`. */
+export const needsCutOver = (stage: string): boolean => stage === 'cut-over' || stage === 'rotation';
 
 /** True for the stages that write results beside the files of a manifest. */
 export const isConverting = (stage: string): boolean => kindOf(stage) === 'convert';

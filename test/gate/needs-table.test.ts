@@ -93,6 +93,11 @@ const TRUSTED: Change = (world) => {
   inLedger({ project: { ...world.ledger.project, bindTrust: async () => true } })(world);
 };
 const RESTRICTED = source({ restrictions: { 'end-date': '20301231' } });
+const VAULTS: Change = (world) => {
+  for (const device of [world.old, world.target]) become(device, vault as Adapter);
+};
+const ROTATING = { restrictions: { 'auto-rotation': '3600' } };
+const WITHDRAWN = { restrictions: { 'min-decryption-version': 'true' } };
 const FOREIGN = { material: 'foreign' };
 const TWIN: readonly Change[] = [further('old', { label: 'shop', id: '02' }), copy({ label: 'shop', id: '02' })];
 const UNLABELLED: Change = (world) => {
@@ -128,6 +133,14 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['the public key cannot verify', 'signer', [copy({ uses: [] }, 1)], 'lost-public-key', 'lost-public-key', 'lost-public-key', '-', 'lost-public-key', 'run'],
     ['the public key is given up', 'signer', [NO_PUBLIC_KEY, allowing('verify')], 'says', 'says', 'lost-public-key', '-', 'says', 'run'],
     ['the new device has no public objects', 'signer', [NO_PUBLIC_KEY, to(yubihsm)], 'met', 'met', 'met', '-', 'met', 'run'],
+  ],
+  settings: [
+    ['the key has none', 'aes', [VAULTS], '-', '-', '-', '-', '-', '-'],
+    ['the copy is in no Vault', 'aes', [source(ROTATING)], '-', '-', '-', '-', '-', '-'],
+    ['the copy does not rotate yet', 'aes', [VAULTS, source(ROTATING)], 'unstarted-rotation', 'unstarted-rotation', 'unstarted-rotation', '-', '-', 'run'],
+    ['the copy rotates', 'aes', [VAULTS, source(ROTATING), copy(ROTATING)], 'met', 'met', 'met', '-', '-', 'run'],
+    ['the copy accepts a withdrawn version', 'aes', [VAULTS, source(WITHDRAWN)], 'unset-limit', 'unset-limit', 'unset-limit', '-', '-', 'run'],
+    ['the limit is given up', 'aes', [VAULTS, source(WITHDRAWN), allowing('min-decryption-version')], 'says', 'says', 'says', '-', '-', 'run'],
   ],
   certificates: [
     ['a secret has none', 'aes', [], '-', '-', '-', '-', '-', '-'],
@@ -295,7 +308,7 @@ test('a copy that lacks the name in the meta object of its key keeps that key', 
 });
 
 test.each([cloudhsm, kms, vault as Adapter, yubihsm])('records know what the adapter $name declares', (adapter) => {
-  const { rsaPaddings, refusesPkcs1InFipsMode, allowsEqualLabels, hasMetaObjects, ...declared } =
+  const { rsaPaddings, refusesPkcs1InFipsMode, allowsEqualLabels, hasMetaObjects, hasLaterSettings, ...declared } =
     adapter.conventions ?? {};
   const { isToken, ...recorded } = recordedConventions({ adapter: adapter.name });
   expect(recorded).toEqual(declared);

@@ -11,6 +11,7 @@ import { withHmacKeys } from '../support/kms/hmac-keys.ts';
 import { NO_QUOTAS } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture, simulated, trusting } from '../support/migration/migration-fixture.ts';
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
+import { createVaultKey } from '../support/vault/simulated-vault.ts';
 import {
   aSigner,
   asApplication,
@@ -103,6 +104,13 @@ async function statedOnYubiHsm(): Promise<MigrationFixture> {
   fixture.describe(WITHOUT_SWITCH_OFF);
   await fixture.migrate(0);
   await fixture.retire(0, 2);
+  return fixture;
+}
+
+async function rotatingInVault(): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture(simulated('source', 'vault') + simulated('target', 'vault'));
+  createVaultKey(stateOf(fixture, 'source'), OLD_KEY, 1, { type: 'hmac', key_size: 32, auto_rotate_period: 3600 });
+  await fixture.migrate(4);
   return fixture;
 }
 
@@ -276,6 +284,13 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     arrival: 'successor',
     says: /nothing confirms the conversion of .*a\.bin/,
     blocks: ['check', 'destroy', 'planned-destroy'],
+  },
+  {
+    need: 'settings',
+    name: 'the copy in Vault does not rotate yet',
+    prepare: rotatingInVault,
+    says: /gets its automatic rotation with migrate --cut-over/,
+    blocks: CLAIMED,
   },
   {
     need: 'applications',

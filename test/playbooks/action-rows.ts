@@ -410,6 +410,7 @@ const YUBIHSM: readonly ActionRow[] = [
 const VAULT: readonly ActionRow[] = [
   shipped('to-vault', of('vault', 'unwrap-key delete-key')),
   shipped('vault-to-vault', of('vault', 'import-public-key import-versions add-versions delete-versions')),
+  shipped('vault-settings', of('vault', 'copy-settings')),
   shipped('replace-keys', of('vault', 'generate-successor'), RUNS_ON_VAULT),
   shipped(
     'replace-signing-keys',

@@ -4,6 +4,7 @@ import { type DefinedAdapter, defineAdapter, type StoreDriver } from '../../adap
 import { CHAIN_ACTIONS } from './chain-actions.ts';
 import { dataKeys } from './data-keys.ts';
 import { httpsDriver } from './https.ts';
+import { SETTING_ACTIONS } from './later-settings.ts';
 import { generator, storeCertificate } from './successors.ts';
 import { source, target } from './transfer.ts';
 import type { Transit } from './transit.ts';
@@ -16,6 +17,7 @@ export const vaultWith = (drivers: Readonly<Record<string, StoreDriver<Transit>>
     conventions: {
       ciphertextFormat: 'vault',
       rsaPaddings: ['rsa-pkcs1', 'rsa-oaep-sha256'],
+      hasLaterSettings: true,
       certificates: 'one-chain',
     },
     drivers,
@@ -23,7 +25,7 @@ export const vaultWith = (drivers: Readonly<Record<string, StoreDriver<Transit>>
     source,
     target,
     generator,
-    actions: [...VERSION_ACTIONS, ...CHAIN_ACTIONS, storeCertificate],
+    actions: [...VERSION_ACTIONS, ...SETTING_ACTIONS, ...CHAIN_ACTIONS, storeCertificate],
   });
 
 export const vault: DefinedAdapter = vaultWith({ https: httpsDriver });

@@ -21,7 +21,6 @@ export const KEY_SETTINGS: PropertyTable = {
   keys: VERSIONS,
   latest_version: VERSIONS,
   min_available_version: VERSIONS,
-  min_decryption_version: VERSIONS,
   soft_deleted: VERSIONS,
   derived: DERIVATION,
   kdf: DERIVATION,
@@ -38,6 +37,7 @@ export const KEY_SETTINGS: PropertyTable = {
   deletion_allowed: STRICTER,
   imported_key_allow_rotation: { harmless: 'A copy in Vault can always be rotated' },
   auto_rotate_period: { loss: 'auto-rotation' },
+  min_decryption_version: { loss: 'min-decryption-version' },
   min_encryption_version: { loss: 'min-encryption-version' },
   convergent_encryption: { loss: 'convergent' },
   convergent_encryption_version: { harmless: 'It only describes convergent_encryption, which has its own row' },
@@ -51,6 +51,7 @@ const isSet = (value: unknown): boolean =>
 
 interface Settings {
   readonly type: string;
+  readonly min_decryption_version: number;
   readonly min_encryption_version: number;
   readonly keys?: Readonly<Record<string, number | object>>;
 }
@@ -65,6 +66,7 @@ export function restrictionsOf(policy: Settings, version: number): Restrictions 
   const settings = {
     ...policy,
     ...Object.fromEntries(ofVersion),
+    min_decryption_version: version < policy.min_decryption_version,
     min_encryption_version: version < policy.min_encryption_version,
   };
   const properties = Object.entries(settings).flatMap(([name, value]): Property[] => {
@@ -75,7 +77,13 @@ export function restrictionsOf(policy: Settings, version: number): Restrictions 
   return restrictionsBy(KEY_SETTINGS, policy.type === 'hmac' ? properties : [...properties, ['hmac_key', HIDDEN]]);
 }
 
-/** Returns the parameter that gives a new key the automatic rotation of its old key. */
+/** Tells the plan that a copy does not rotate yet. */
+export const rotationNotes = (restrictions: Restrictions = {}): readonly string[] =>
+  restrictions['auto-rotation'] === undefined
+    ? []
+    : ['its copy gets auto_rotate_period only at the cut-over, so that the two Vaults do not both rotate it'];
+
+/** Returns the parameter that gives a successor the automatic rotation of its old key. */
 export function rotationOf(restrictions: Restrictions = {}): { readonly auto_rotate_period?: number } {
   const seconds = restrictions['auto-rotation'];
   return seconds === undefined ? {} : { auto_rotate_period: Number(seconds) };

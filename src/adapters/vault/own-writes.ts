@@ -10,6 +10,9 @@ import type { Call, Reply } from './messages.ts';
 interface KeyState {
   readonly latest_version: number;
   readonly deletion_allowed?: boolean;
+  readonly min_decryption_version?: number;
+  readonly min_encryption_version?: number;
+  readonly auto_rotate_period?: number;
   readonly keys?: Readonly<Record<string, { readonly certificate_chain?: string } | undefined>>;
 }
 
@@ -36,6 +39,7 @@ interface Connection {
   isStandby(): boolean;
 }
 
+const NUMBERS = ['min_decryption_version', 'min_encryption_version', 'auto_rotate_period'] as const;
 const MAX_LAG_MS = 30_000;
 /** How long a write without a reply may take to show. A load balancer can hide a standby, so `active` is not zero. */
 const DOUBT_MS = { standby: 10_000, active: 700 };
@@ -135,6 +139,7 @@ export class OwnWrites {
           key.latest_version >= version &&
           (earlier?.isDeletion !== true || action === 'config' || isGone(key)) &&
           (body.deletion_allowed !== true || action !== 'config' || key.deletion_allowed === true) &&
+          (action !== 'config' || NUMBERS.every((name) => body[name] === undefined || body[name] === key[name])) &&
           (action !== 'set-certificate' || hasChain(key, Number(body.version ?? key.latest_version)));
     const remember = (isCertain: boolean, index = earlier?.index): void => {
       const lateUntil = Date.now() + (isCertain ? MAX_LAG_MS : this.#doubtMs());

@@ -2,7 +2,7 @@
 import { createPublicKey } from 'node:crypto';
 import type { KeySource, KeyTarget, StoredKey, WrappedKey } from '../../adapter.ts';
 import { certificatesOf } from './chains.ts';
-import { rotationOf, staysInVault } from './key-settings.ts';
+import { rotationNotes, staysInVault } from './key-settings.ts';
 import { isComparable, TYPES_IN_WORDS, typeOf, usesOf, WRAPPING_KEY } from './keys.ts';
 import { idOf, nameOf, temporaryName, whyUnnamable } from './names.ts';
 import { base64, hashOf, type Transit } from './transit.ts';
@@ -45,7 +45,7 @@ const whySplit = ({ declared }: StoredKey): string | null =>
 
 export const target: KeyTarget<Transit> = {
   wrappingKey: WRAPPING_KEY,
-  keptRestrictions: ['auto-rotation'],
+  keptRestrictions: ['auto-rotation', 'min-decryption-version'],
   refusal: (_transit, key) =>
     whyUnnamable(key.label) ?? whySplit(key) ?? (typeOf(key) === undefined ? `Vault has only ${TYPES_IN_WORDS}` : null),
   storedAs: (_transit, key): StoredKey => ({
@@ -53,12 +53,15 @@ export const target: KeyTarget<Transit> = {
     id: idOf(nameOf(key.label), 1),
     attributes: { ...usesOf(key), extractable: key.attributes.extractable },
   }),
-  notes: (_transit, { label }) => (nameOf(label) === label ? [] : [`its name in Vault will be ${nameOf(label)}`]),
+  notes: (_transit, { label, declared }) => [
+    ...(nameOf(label) === label ? [] : [`its name in Vault will be ${nameOf(label)}`]),
+    // A successor has no versions of its old key, and rotates from the start.
+    ...(declared?.versions === undefined ? [] : rotationNotes(declared.restrictions)),
+  ],
   unwrap: (transit, key, wrapped) =>
     transit.change(`keys/${nameOf(key.label)}/import`, {
       ...IMPORT_OPTIONS,
       ...blobOf(wrapped),
-      ...rotationOf(key.declared?.restrictions),
       type: typeOf(key),
       exportable: key.attributes.extractable === true,
     }),

@@ -32,13 +32,14 @@ export function whyHeld(first: TransitKey): string | null {
     return `it is a later version of ${first.declared.versionOf}, and moves only with that key`;
   if (!isComparable(first.policy)) return staysInVault(first);
   if (first.class === 'secret' && !canProduce(first))
-    return `its min_encryption_version keeps keyferry from comparing the old versions; set it to ${first.policy.min_available_version} for the move, and afterwards to ${first.policy.min_encryption_version} in both Vaults`;
+    return `its min_encryption_version keeps keyferry from comparing the old versions; set it to ${first.policy.min_available_version} for the move, then raise it to ${first.policy.min_encryption_version} again, and repeat migrate, which raises it on the copy too`;
   return first.reason ?? null;
 }
 
+/** Covers this version and all later ones. */
 export async function proofsOf(transit: Transit, { policy, version }: TransitKey): Promise<Proofs> {
   const proofs: string[] = [];
-  for (const each of versionsOf(policy)) proofs.push(await proofOf(transit, each));
+  for (const each of versionsOf(policy)) if (each.version >= version) proofs.push(await proofOf(transit, each));
   const { type, derived, kdf, min_encryption_version } = policy;
   return { kind: 'vault-proofs', type, derived, kdf, min_encryption_version, first: version, proofs };
 }

@@ -21,7 +21,7 @@ import {
   type StoreAction,
   withDefault,
 } from '../../adapter.ts';
-import { BACKUP_AND_RESTORE, rotationOf } from './key-settings.ts';
+import { BACKUP_AND_RESTORE, rotationNotes } from './key-settings.ts';
 import { type Policy, type TransitKey, versionsOf } from './keys.ts';
 import { nameOf, whyUnnamable } from './names.ts';
 import { blobOf, IMPORT_OPTIONS } from './transfer.ts';
@@ -221,7 +221,7 @@ const importVersions = action({
         ? [note(`only the run can show whether ${open.name} derives from it as its source does`)]
         : [];
       const refusal = proofs === undefined ? null : whyNoImport(open, proofs);
-      return refusal === null ? doubt : [block(refusal)];
+      return refusal === null ? [...doubt, ...rotationNotes(like.record?.restrictions).map(note)] : [block(refusal)];
     }
     const likeness =
       proofs === undefined ? ({ state: 'other' } as const) : await likenessOf(open.store, policy, proofs);
@@ -262,7 +262,6 @@ const importVersions = action({
     await store.change(`keys/${name}/import`, {
       ...IMPORT_OPTIONS,
       ...blobFor(open, wrapped, 1),
-      ...rotationOf(args.like.record?.restrictions),
       type,
       derived,
       exportable,

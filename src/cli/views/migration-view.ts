@@ -5,7 +5,7 @@ import { WHAT_A_STATEMENT_IS } from '../../gate/grounds.ts';
 import { willExpose } from '../../operations/migration/stages/stage-status.ts';
 import type { MigrationDocument, OpenTask, StageDocument } from '../../operations/report/documents.ts';
 import { BRIEF } from '../../operations/status/task-words.ts';
-import { isConverting } from '../../playbook/stages.ts';
+import { isConverting, needsCutOver } from '../../playbook/stages.ts';
 import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
@@ -104,7 +104,7 @@ function stageLine(stage: StageDocument, { cutOver, allowPlaintext }: MigrationV
   if (renamed > 0 && !stage.stage.startsWith('retire')) details.push(`${count(renamed)} with new names`);
   if (willExpose(stage)) details.push(allowPlaintext ? 'in plaintext' : 'needs --allow-plaintext');
   if (stage.mayExposePlaintext) details.push('inside the devices if the new keys allow it');
-  if (stage.stage === 'cut-over' && !cutOver) details.push('needs --cut-over');
+  if (needsCutOver(stage.stage) && !cutOver) details.push('needs --cut-over');
   if (quorum > 0) details.push(`waits for ${quantity(quorum, 'signature')}`);
   return `  ${isLater ? 'then ' : ''}${stageWork(stage)} (${details.join(', ')})`;
 }
@@ -125,6 +125,8 @@ export function stageWork(stage: StageDocument): string {
   if (retiring !== undefined) return `${retiredAmount(stage)} will ${retiring}`;
   const amount = quantity(stage.expected ?? summary.move, stage.stage === 'replace-pairs' ? 'key pair' : stage.noun);
   if (stage.stage === 'escrow') return `${amount} will be copied to the escrow device ${stage.device}`;
+  if (stage.stage === 'limits') return `${amount} will get the limits of the old Vault`;
+  if (stage.stage === 'rotation') return `${amount} will begin to rotate in the new Vault`;
   return `${amount} will ${stage.will}`;
 }
 

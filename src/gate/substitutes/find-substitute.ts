@@ -53,6 +53,7 @@ import {
   noSubstitute,
   type Substitute,
 } from './substitute.ts';
+import { isSetLater, sharesLaterVersion, withdrawnAlike } from './withdrawn-version.ts';
 
 /** A copy or successor that the run has created for the key a moment ago. The ledger does not know it yet. */
 export type FreshArrival = Pick<Arrival, 'by' | 'kind' | 'locator' | 'source' | 'isCompared'>;
@@ -67,6 +68,8 @@ export interface Copy {
 
 export interface SubstituteSearch {
   readonly old: OldKey;
+  /** The device of the old key. Without it, no withdrawn version counts as compared. */
+  readonly own?: DeviceIndex;
   readonly others: readonly DeviceIndex[];
   /** Returns further names under which a copy may be. They only suggest keys. */
   readonly renamed?: (() => Promise<readonly Locator[]>) | undefined;
@@ -247,20 +250,24 @@ async function judgeCandidate(
   const match = await old.compare(holder, candidate);
   const material = match?.isSame ? match.material : undefined;
   const key = refOn(holder, { ...candidate, fingerprint: null }, material);
-  const copy = await readIfThere(holder, key).catch((error: unknown) => {
+  const read = await readIfThere(holder, key).catch((error: unknown) => {
     // Several keys have this name, and none of them has the material of the old key.
     if (match?.isSame === false && hasCode(error, 'key-ambiguous')) return undefined;
     throw error;
   });
-  if (copy === null) return null;
+  if (read === null) return null;
+  const copy = read && withdrawnAlike(old.record, read);
   if (match?.isSame === false || copy === undefined) {
     const begun = old.entry?.generation;
     const way = begun?.serial === holder.description.serial ? `; ${unfinishedSuccessor(begun)}` : '';
     return noSubstitute('other-key', `the key with its name on ${name} has other material${way}`);
   }
   const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
-  const { weakness, waived, users } = await compareUses(search, new StateOnDevice(holder, key, copy), allowed);
-  const same = await sameness(old, { holder, copy, key, match, known: isKnown ? known : undefined });
+  const { weakness, waived, users } = await compareUses(search, new StateOnDevice(holder, key, copy), allowed, holder);
+  const wasCompared = match === null && isKnown && known?.isCompared === true && known.state === 'holds';
+  const isStillSame =
+    wasCompared && search.own !== undefined && (await sharesLaterVersion(old, copy.locator, [search.own, index]));
+  const same = await sameness(old, { holder, copy, key, match, known: isKnown ? known : undefined, isStillSame });
   const weak = weakness && { ...weakness, reason: `its copy on ${name} ${weakness.reason}` };
   // If nothing proves that this key is the copy, consent to its lost uses would not help, so they are not reported.
   if (same.kind === 'none')
@@ -282,11 +289,18 @@ interface Comparison {
 }
 
 /** Compares the uses, users and restrictions of a copy with those of the old key, wherever that copy was read. */
-async function compareUses(search: SubstituteSearch, copy: CopyState, allowed: readonly string[]): Promise<Comparison> {
+async function compareUses(
+  search: SubstituteSearch,
+  copy: CopyState,
+  allowed: readonly string[],
+  holder?: BoundDevice,
+): Promise<Comparison> {
   const { old } = search;
   const [state, users] = [await stateOf(copy), await usersWithout(search, copy)];
   const uses = neededUses(old.record, old.uses, 'copy');
-  const expected = { uses, restrictions: old.record.restrictions, lostUsers: users };
+  const isLater = (name: string): boolean => holder !== undefined && isSetLater(name, old.bound, holder);
+  const restrictions = old.record.restrictions && withoutRestrictions(old.record.restrictions, isLater);
+  const expected = { uses, restrictions, lostUsers: users };
   return { weakness: weaknessOf(state, expected, allowed), waived: waivedLosses(state, expected, allowed), users };
 }
 
@@ -304,13 +318,19 @@ interface Candidate {
   readonly match: KeyComparison | null;
   /** Set if a run has recorded this key as the copy. */
   readonly known: Known | undefined;
+  /** True if only the recorded comparison of this version is available, and is still valid. */
+  readonly isStillSame: boolean;
 }
 
 type Sameness = Pick<FoundCopy, 'kind' | 'finding' | 'reason' | 'basis' | 'copy' | 'salt'> | NoSubstitute;
 
 /** Says what proves that the candidate has the material of the old key. */
-async function sameness(old: OldKey, { holder, copy, key, match, known }: Candidate): Promise<Sameness> {
+async function sameness(old: OldKey, { holder, copy, key, match, known, isStillSame }: Candidate): Promise<Sameness> {
   const { name } = holder.settings;
+  if (isStillSame) {
+    const reason = `it was compared with the key on ${name} before its version was limited`;
+    return { kind: 'copy', finding: 'same', reason, basis: 'recorded-comparison', copy: key.locator };
+  }
   const compared = match?.material ?? materialOf(old.record.locator, old.salt);
   const ownership = await ownershipOf(old, compared, (recorded) => provesMaterial(holder, key.locator, recorded));
   if (ownership === 'foreign') return noSubstitute('other-key', FOREIGN_PUBLIC_KEY);

@@ -78,6 +78,8 @@ function wordsOf({ name, input, plan, device }: SavedStage, { from, to }: Migrat
       one: 'rewrapped',
     },
     'cut-over': { all: 'will then be replaced by the newly encrypted ones.', one: 'replaced' },
+    limits: { all: `will get the same limits on old versions on ${to}.`, one: 'gets its limits' },
+    rotation: { all: `will begin to rotate automatically on ${to} at the cut-over.`, one: 'gets its rotation' },
     share: { all: `will be shared on ${to} with the user ${input?.user}.`, one: `shared with ${input?.user}` },
   };
   const { will, not } = verbsOf(plan.head);

@@ -117,6 +117,10 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   trust,
   'cut-over': (task, { from, to }) =>
     `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot switch off keys on "${from.name}". When they have changed to "${to.name}", confirm that with --cut-over.`,
+  limits: (task, { from, to }) =>
+    `"${to.name}" still accepts ${which(task, 'version')}, which "${from.name}" refuses. migrate sets the same limits there.`,
+  rotation: (task, { to }) =>
+    `"${to.name}" does not rotate ${which(task, 'key')} yet, because only one Vault may add versions. When the applications have changed to "${to.name}", start the rotation there with --cut-over.`,
   compare: (task) => `No check has seen ${which(task, 'object')} since the last run or edit. migrate ends with one.`,
   unlisted,
   'not-retired': (task, { from }) =>
@@ -150,6 +154,7 @@ export const BRIEF: Readonly<Partial<Record<string, string>>> = {
   format: 'a statement about data that the copies cannot read',
   trust: 'statements that verifiers trust the new keys',
   'cut-over': 'the --cut-over of the applications',
+  rotation: 'the --cut-over that starts the automatic rotation',
   'working-keys': 'consent to destroy keys that cannot be switched off',
   destruction: 'two approvers and a statement before the destruction',
 } satisfies Partial<Record<TaskKind, string>>;

@@ -47,6 +47,10 @@ const RULES = {
   purpose: { meaning: 'the key may be used for nothing else' },
   'oaep-only': { meaning: 'the key refuses to decrypt PKCS#1 v1.5' },
   'min-encryption-version': { meaning: 'older versions of the key protect no new data', isOfMaterial: true },
+  'min-decryption-version': {
+    meaning: 'the version is withdrawn, and neither decrypts nor verifies',
+    isOfMaterial: true,
+  },
   readable: { ability: 'a value that applications can read', isAsked: true, isOfMaterial: true },
   domains: { ability: 'a domain of the old key', isList: true, isLocal: true },
   capabilities: { ability: 'a capability of the old key', isList: true, isLocal: true },
@@ -77,6 +81,17 @@ export const explainedLosses = (names: readonly string[]): string =>
 export const isBlocking = (name: RestrictionName): boolean => !isAbility(name) || ruleOf(name).isAsked === true;
 
 export const isInheritable = (name: RestrictionName): name is AttributeRestriction => !(name in RULES);
+
+/** The settings that a copy in another Vault gets after its material, each with the stage that sets it. */
+export const LATER_SETTINGS: { readonly [name in RestrictionName]?: 'limits' | 'rotation' } = {
+  'min-decryption-version': 'limits',
+  'min-encryption-version': 'limits',
+  'auto-rotation': 'rotation',
+};
+
+/** True for a version that its owner has withdrawn, while the later versions of its key go on working. */
+export const isWithdrawn = ({ restrictions }: { readonly restrictions?: Restrictions | undefined }): boolean =>
+  restrictions?.['min-decryption-version'] !== undefined;
 
 export const UNSPENT_USES =
   'keyferry uses a key with a usage limit only if allow_lost names usage-limit, or if its device has capabilities: { use-limited-keys: true }';

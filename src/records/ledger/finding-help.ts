@@ -72,6 +72,14 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     text: 'The old key has a restriction, such as an end date, and its copy does not. Set it with the tool of the new device, or name it in the input `allow_lost`.',
     page: 'docs/2-move/mechanisms.md#restrictions',
   },
+  'unset-limit': {
+    text: 'The old Vault refuses this version of a key, and the new one does not. Run `keyferry migrate`, which raises `min_decryption_version` and `min_encryption_version` on the copy.',
+    page: 'docs/2-move/vault.md#limits-and-automatic-rotation',
+  },
+  'unstarted-rotation': {
+    text: 'The old key rotates automatically, and its copy must not do so while applications use the old Vault. When they have changed to the new one, run `keyferry migrate --cut-over`.',
+    page: 'docs/2-move/vault.md#limits-and-automatic-rotation',
+  },
   'lost-certificate': {
     text: 'The key has moved without one of its certificates. Run `keyferry migrate`, which stores the certificate, or writes it into a file if you allow that.',
     page: 'docs/2-move/mechanisms.md#objects-besides-keys',

@@ -74,6 +74,12 @@ const TABLE = {
     task: 'decision',
   },
   'lost-restriction': { ...FAULT, words: 'the copy on NEW lacks a restriction', isDecidable: true, task: 'decision' },
+  'unset-limit': {
+    ...PENDING,
+    words: 'on NEW, but without the limit on this version',
+    task: 'limits',
+  },
+  'unstarted-rotation': { ...PENDING, words: 'on NEW, where it rotates only after the cut-over', task: 'rotation' },
   'lost-certificate': { ...FAULT, words: 'same key on NEW, certificate missing', task: 'decision' },
   'not-comparable': { ...FAULT, words: 'cannot be compared with the key on NEW', isDecidable: true, task: 'decision' },
   simulated: { ...FAULT, words: 'only on a simulated device', task: 'simulated' },

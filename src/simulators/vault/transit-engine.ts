@@ -18,6 +18,8 @@ export interface EngineKey {
   readonly isDeletable?: boolean;
   /** In seconds. The engine only stores this setting, and never rotates a key by itself. */
   readonly rotationPeriod?: number;
+  readonly minDecryption?: number;
+  readonly minEncryption?: number;
   /** In base64: the bytes of a secret, PKCS#8, or the SPKI of a key without its private part. */
   readonly versions: readonly string[];
   readonly isPublic?: boolean;
@@ -72,6 +74,19 @@ function rotationIn({ auto_rotate_period: seconds = 0 }: Body): Pick<EngineKey, 
   if (seconds !== 0 && !(Number(seconds) >= 3600))
     refuse(400, 'auto rotate period must be 0 to disable or at least an hour');
   return seconds === 0 ? {} : { rotationPeriod: Number(seconds) };
+}
+
+/** A setting that the request does not name stays as it is. */
+function configured(key: EngineKey, body: Body): EngineKey {
+  const minDecryption = Math.max(1, Number(body.min_decryption_version ?? key.minDecryption ?? 1));
+  const minEncryption = Number(body.min_encryption_version ?? key.minEncryption ?? 0);
+  if (Math.max(minDecryption, minEncryption) > key.versions.length)
+    refuse(400, `cannot set a minimum version above the latest key version ${key.versions.length}`);
+  if (minEncryption > 0 && minEncryption < minDecryption)
+    refuse(400, 'min encryption version must be greater than or equal to min decryption version');
+  const { rotationPeriod = 0 } = body.auto_rotate_period === undefined ? key : rotationIn(body);
+  const isDeletable = (body.deletion_allowed ?? key.isDeletable) === true;
+  return { ...key, isDeletable, minDecryption, minEncryption, rotationPeriod };
 }
 
 const bytesOf = (text: unknown): Buffer => Buffer.from(String(text ?? ''), 'base64');
@@ -207,10 +222,9 @@ export class TransitEngine {
             : refuse(400, key ? 'deletion is not allowed for this key' : 'could not delete key; not found'),
         );
       case 'POST keys/config':
-        return this.update(name, (key) => ({
-          ...(key ?? refuse(400, `no existing key named ${name} could be found`)),
-          isDeletable: body.deletion_allowed === true,
-        }));
+        return this.update(name, (key) =>
+          configured(key ?? refuse(400, `no existing key named ${name} could be found`), body),
+        );
       case 'POST keys/import':
         return this.update(name, (key) =>
           key ? refuse(500, 'the import path cannot be used with an existing key') : this.#imported(body),
@@ -248,7 +262,7 @@ export class TransitEngine {
   #read(name: string): Body | null {
     const key = this.key(name);
     if (key === undefined) return null;
-    const { type, exportable, versions } = key;
+    const { type, exportable, versions, minDecryption = 1, minEncryption = 0 } = key;
     const shown = (version: string, index: number): unknown => {
       // The time of creation is not stored, so each material stands for a second of its own.
       if (isSecret(type)) return crypto.createHash('sha256').update(version).digest().readUInt32BE() >>> 1;
@@ -266,12 +280,16 @@ export class TransitEngine {
         imported_key: key.isImported === true,
         latest_version: versions.length,
         min_available_version: 0,
-        min_decryption_version: 1,
-        min_encryption_version: 0,
+        min_decryption_version: minDecryption,
+        min_encryption_version: minEncryption,
       },
       ...(type === 'hmac'
         ? { key_size: bytesOf(versions[0]).length }
-        : { keys: Object.fromEntries(versions.map((each, index) => [index + 1, shown(each, index)])) }),
+        : {
+            keys: Object.fromEntries(
+              versions.map((each, index) => [index + 1, shown(each, index)]).slice(minDecryption - 1),
+            ),
+          }),
     };
   }
 
@@ -299,6 +317,7 @@ export class TransitEngine {
     const key = this.key(name) ?? refuse(500, 'no such source key for export');
     if (!key.exportable) refuse(400, 'key is not exportable');
     if (!wrapping.type.startsWith('rsa')) refuse(500, `message signing not supported for key type ${wrapping.type}`);
+    if (version < (key.minDecryption ?? 1)) refuse(400, 'version for export is below minimum decryption version');
     const material = bytesOf(key.versions[version - 1] ?? refuse(400, 'version does not exist or cannot be found'));
     const ephemeral = crypto.randomBytes(32);
     const head = crypto.publicEncrypt(
@@ -315,6 +334,9 @@ export class TransitEngine {
     const [, named, sealed] = /^vault:v(\d+):(.*)$/.exec(String(body.ciphertext)) ?? [];
     const version = Number(named ?? body.key_version ?? key.versions.length);
     const material = bytesOf(key.versions[version - 1] ?? refuse(400, 'invalid key version'));
+    if (version < (key.minDecryption ?? 1)) refuse(400, 'the version is disallowed by policy (too old)');
+    if (operation !== 'decrypt' && version < (key.minEncryption ?? 0))
+      refuse(400, 'requested version is less than the minimum encryption key version');
     const result = (...parts: readonly Buffer[]): string =>
       `vault:v${version}:${Buffer.concat(parts).toString('base64')}`;
     if (operation === 'hmac') {

@@ -20,7 +20,7 @@ const create = (name: string, settings: object) => old(`keys/${name}`, { exporta
 const EC = { type: 'ecdsa-p256' };
 
 const FLAGS = ['supports_encryption', 'supports_decryption', 'supports_signing', 'supports_derivation'];
-const VERSIONS = ['keys', 'latest_version', 'min_available_version', 'min_decryption_version'];
+const VERSIONS = ['keys', 'latest_version', 'min_available_version'];
 
 const KEYS: readonly RowKey[] = [
   { label: 'plain', rows: ['name', 'type', 'key_size', 'exportable', 'imported_key', ...FLAGS] },
@@ -72,7 +72,9 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => server.stop());
 
-test('each row of the table has a key', () => expect(rowsWithoutKey(KEY_SETTINGS, KEYS)).toEqual([]));
+test('each row of the table has a key', () =>
+  // A withdrawn version cannot move. cli/vault-later-settings.long.test.ts withdraws one after the move.
+  expect(rowsWithoutKey(KEY_SETTINGS, KEYS)).toEqual(['min_decryption_version']));
 
 test.each(everyNth(4, TARGETS, 1))(
   'to %s, each setting arrives, is harmless, or is a named loss',
@@ -89,7 +91,8 @@ test.each(everyNth(4, TARGETS, 1))(
 
     const isKept = (row: string): boolean => target === 'vault' && KEPT_BY_VAULT.includes(row);
     const keys = KEYS.map(({ label, rows }) => ({ label, rows: rows.filter((row) => !isKept(row)) }));
-    const moved = await playRows({ fixture, table: KEY_SETTINGS, keys, target });
+    const options = target === 'vault' ? ['--cut-over'] : [];
+    const moved = await playRows({ fixture, table: KEY_SETTINGS, keys, target, options });
     if (target !== 'vault') return;
     expect(moved).toEqual(keys.map(({ label }) => label));
     const copy = (name: string) => device.vault?.call('GET', `transit/keys/${name}`);

@@ -314,7 +314,7 @@ describe('from Vault to Vault', () => {
     expect(await fixture.plan('vault-to-vault', '-i', 'prefix=c-')).toMatchObject({
       'c-hidden': expect.stringMatching(/^skip.*below min_decryption_version 2/),
       'c-trimmed': expect.stringMatching(/^block.*old ciphertexts would not open/),
-      'c-decrypting': expect.stringMatching(/^block.*min_encryption_version.*afterwards to 3 in both Vaults/),
+      'c-decrypting': expect.stringMatching(/^block.*min_encryption_version.*raise it to 3 again/),
     });
     fixture.use({ source: OLD, target: SIMULATED });
     const inputs = ['-i', 'prefix=c-', '-i', 'wrapping_bits=2048'];

@@ -2,6 +2,7 @@
  * How to run every playbook of playbooks/ in a PlaybookFixture: what must exist before the run, and its arguments. For
  * tests that disturb these runs.
  */
+
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,6 +11,7 @@ import { STORES } from '../../sequences/stores.ts';
 import { accountKeys } from '../kms/kms-route-oracle.ts';
 import { CertificateAuthority } from '../migration/certificate-authority.ts';
 import { backUpObjects, RESTORING_OBJECTS, withLoneObjects } from '../pkcs11/lone-objects.ts';
+import { callVault, createVaultKey } from '../vault/simulated-vault.ts';
 import {
   backUp,
   backUpHsm,
@@ -176,6 +178,7 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
       return fixture.fill('source', 2, 0);
     },
   },
+  'vault-settings.yaml': { prepare: withWithdrawnVersions },
   'vault-to-vault.yaml': {
     prepare: async (fixture) => {
       withVaults(fixture, 'vault');
@@ -430,3 +433,12 @@ export const RUNS_ON_YUBIHSM: typeof PLAYBOOK_RUNS = {
     args: ['-i', 'files=answer.pem'],
   },
 };
+
+/** Two keys have moved between Vaults, and their owner has withdrawn their first versions since. */
+export async function withWithdrawnVersions(fixture: Parameters<typeof withVaults>[0]): Promise<void> {
+  withVaults(fixture, 'vault');
+  const [state, names] = [join(fixture.dir, 'state/source'), ['orders', 'payments']];
+  for (const name of names) createVaultKey(state, name, 2);
+  await fixture.json('run', 'vault-to-vault.yaml', '--yes');
+  for (const name of names) callVault(state, `${name}/config`, { min_decryption_version: 2 });
+}

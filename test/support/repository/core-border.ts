@@ -41,6 +41,7 @@ const JOBS = [
   'src/records/ledger/trust-record.ts',
   'src/records/ledger/usage-record.ts',
   'src/operations/migration/retirement/cut-over.ts',
+  'src/operations/migration/stages/later-settings.ts',
   'src/operations/migration/certificates/due-requests.ts',
   'src/gate/certificates/unanswered-requests.ts',
   'src/operations/migration/certificates/judge-certificates.ts',
@@ -86,7 +87,8 @@ export const GATEWAYS: Exceptions = {
   'src/gate/context.ts': 'the ledger lists files for a key, or a successor may have a certificate in a file',
   'src/operations/migration/check/check-device.ts':
     'a run has written a CSR for a key that had no certificate, a certificate stands alone, or a device has an audit log',
-  'src/operations/migration/stages/find-stages.ts': 'a key pair has a successor, whose CSR may be lost or outdated',
+  'src/operations/migration/stages/find-stages.ts':
+    'a key pair has a successor, whose CSR may be lost or outdated, or both devices are Vaults',
   'src/operations/migration/migrate.ts': 'the applications change to the successors of keys that cannot be retired',
   'src/operations/migration/progress.ts': 'the input csr_without names parts of a CSR',
   'src/operations/migration/stages/run-stages.ts': 'a key has moved without its certificates',

@@ -7,7 +7,7 @@ import { plansOf, sealedPlan, writeMigrationPlan } from '../../../plan/saved/mig
 import { listedName, rowFinder } from '../../../plan/selection/listed-keys.ts';
 import { isInWave } from '../../../plan/selection/read-key-list.ts';
 import { inputsOf } from '../../../playbook/migration-file.ts';
-import { isConverting } from '../../../playbook/stages.ts';
+import { isConfiguring, isConverting, needsCutOver } from '../../../playbook/stages.ts';
 import { userLoss, usersIn } from '../../../primitives/keys/allowed-losses.ts';
 import { keptName, sharedText } from '../../../primitives/keys/compact-record.ts';
 import { formsOfKey, formsOfName } from '../../../primitives/keys/key-name.ts';
@@ -142,7 +142,7 @@ export class PlanDraft {
       if (stage.name === 'certificates' && awaitedKeys.length > 0) this.#stages.set(stage, { ...saved, awaitedKeys });
   }
 
-  /** Returns a function that is true for a file that cannot be processed yet, and that an earlier stage prepares. */
+  /** Returns a function that is true for an item that cannot be processed yet, and that an earlier stage prepares. */
   #waitsIn({ name }: Stage): (item: PlanItem) => boolean {
     const promisedBy = (isWanted: (stage: string) => boolean): readonly PlanItem[] =>
       [...this.#stages.values()].flatMap((stage) => (isWanted(stage.name) ? promisedItems(stage) : []));
@@ -151,9 +151,10 @@ export class PlanDraft {
       return promisedBy((each) => each === 'replace-pairs').length > 0
         ? ({ action }) => action === 'block'
         : () => false;
-    if (name === 'cut-over') {
-      const files = new Set(promisedBy(isConverting).map(({ key }) => key));
-      return (item) => isOpen(item) && files.has(item.key);
+    if (name === 'cut-over' || isConfiguring(name)) {
+      const earlier = promisedBy(name === 'cut-over' ? isConverting : (each) => each === 'move');
+      const items = new Set(earlier.map(({ key }) => key));
+      return (item) => isOpen(item) && items.has(item.key);
     }
     const canConvert = name === 'deks' || (name === 'data' && canReencryptFiles(this.#work.from, this.#work.to));
     const keys = new Set(
@@ -204,7 +205,7 @@ export class PlanDraft {
         quorum: migration.approval?.quorum ?? 0,
         consents: [
           ...(working.some(mustExpose) ? (['allow-plaintext'] as const) : []),
-          ...(working.some(({ name }) => name === 'cut-over') ? (['cut-over'] as const) : []),
+          ...(working.some(({ name }) => needsCutOver(name)) ? (['cut-over'] as const) : []),
         ],
         inputs: Object.fromEntries(Object.entries(inputsOf(migration)).filter(([name]) => isUsed(name))),
         asks,

@@ -102,7 +102,7 @@ function foreseenBy(
 ): readonly Task[] {
   const isGiven = ({ kind }: Task): boolean =>
     (kind === 'plaintext' && given.allowPlaintext) ||
-    ((kind === 'file-cut-over' || kind === 'cut-over') && given.cutOver);
+    ((kind === 'file-cut-over' || kind === 'cut-over' || kind === 'rotation') && given.cutOver);
   const isAdopted = ({ kind, count }: Task): boolean => kind === 'rollover' && count <= stageTasks.adopting;
   // A key that is blocked until its hash is named gets no guessed one.
   const unnamed = found.obstacles.questions.find(({ kind }) => kind === 'hash')?.count ?? 0;

@@ -260,7 +260,9 @@ export async function keyStages(
     const note = noteFor(work, stage, records);
     stages.push({ ...stage, ...(note !== undefined && { note }) });
   }
-  return stages;
+  if (![work.from, work.to].every(({ conventions }) => conventions?.hasLaterSettings)) return stages;
+  const { settingStages } = await import('./later-settings.ts');
+  return [...stages, ...(await settingStages(work, { chosen, routes, listed }, ledger))];
 }
 
 function noteFor(work: OpenMigration, { name, playbook }: Stage, keys: readonly KeyRecord[]): string | undefined {

@@ -2,7 +2,7 @@
 
 import { canReencryptFiles } from '../../../device/migration-abilities.ts';
 import { finalSentencesOfAll } from '../../../plan/forecast/highlights.ts';
-import { bringsObjects, isConverting, STAGES } from '../../../playbook/stages.ts';
+import { bringsObjects, isConverting, needsCutOver, STAGES } from '../../../playbook/stages.ts';
 import type { Plan, PlanHead } from '../../../records/plans/model.ts';
 import type { StageDocument } from '../../report/documents.ts';
 import type { EarlierPlan } from '../../runs/ready-run.ts';
@@ -165,7 +165,7 @@ export class PlannedStages {
   isAllowed(stage: Stage): boolean {
     const { allowPlaintext, cutOver } = this.#given;
     const status = this.statusOf(stage);
-    if (stage.name === 'cut-over' && !cutOver) return false;
+    if (needsCutOver(stage.name) && !cutOver) return false;
     if (stage.name === 'move' && !allowPlaintext && this.statuses.some(isExposingEscrow)) return false;
     return status.state === 'later' ? allowPlaintext || !willExpose(status) : canStart(status, this.consentFor(stage));
   }
