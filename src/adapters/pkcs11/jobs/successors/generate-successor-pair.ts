@@ -16,6 +16,7 @@ import {
   RENAME,
   successorNote,
 } from '../../../../device/kit/successors/kinds.ts';
+import type { OtherHalf } from '../../../../primitives/keys/halves.ts';
 import { impossibleUses } from '../../../../primitives/keys/idle-uses.ts';
 import {
   CURVES,
@@ -78,12 +79,11 @@ function successorOf(token: Token, args: Args): NewPair | string {
   const { newName = {}, otherHalf } = args.like;
   const kept = newName.label === undefined ? otherHalf?.label : undefined;
   const publicLabel = newName.publicLabel === undefined ? kept : labelHex(newName.publicLabel);
-  return {
-    kind,
-    label,
-    publicLabel,
-    attributes: pairAttributesFor(usageOf(attributes), keyAttributes(args.attributes)),
-  };
+  const requested = keyAttributes(args.attributes);
+  const halves = pairAttributesFor(usageOf(attributes), requested);
+  const oldPublicKey: OtherHalf | undefined = otherHalf;
+  const withheld = (oldPublicKey?.withheld ?? []).filter((use) => requested[use] === undefined);
+  return { kind, label, publicLabel, attributes: { ...halves, public: withUses(halves.public, withheld, false) } };
 }
 
 async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]> {
