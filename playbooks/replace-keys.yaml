@@ -25,7 +25,7 @@ inputs:
   also_extractable: { type: boolean, default: false, description: "also replaces extractable keys, for example if the target does not take their type" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
-  domains: { type: string, default: "", description: "only a YubiHSM: the domains of the new keys, such as 1,3; empty: those of the old keys, or the only one of the login" }
+  domains: { type: string, default: "", description: "only a YubiHSM: the domains of new keys that can inherit none from their old keys, such as 1,3; empty: the only one of the login" }
   alias_prefix: { type: string, default: alias/keyferry/, description: "only AWS KMS: the alias of each new key is this text and its label" }
   replace_alias: { type: boolean, default: false, description: "only AWS KMS: allows an alias to be taken from another key" }
   administrators: { type: string, default: "", description: "only AWS KMS: ARNs that may administer the keys, separated by commas" }

@@ -19,7 +19,7 @@ inputs:
   keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
-  domains: { type: string, default: "", description: "only a YubiHSM: the domains of the new keys, such as 1,3; empty: those of the old keys, or the only one of the login" }
+  domains: { type: string, default: "", description: "only a YubiHSM: the domains of new keys that can inherit none from their old keys, such as 1,3; empty: the only one of the login" }
   allow_weak: { type: string, default: "", description: "weaker mechanisms for devices that have no better one, with commas between them: aes-cbc-pad, rsa-pkcs1" }
   without_certificates: { type: boolean, default: false, description: "leaves out the certificates of the keys, for a target that stores none" }
   wrapping_bits: { type: integer, enum: [2048, 3072, 4096], default: 3072, description: the length of the RSA key that wraps the keys }

@@ -21,11 +21,11 @@ function domainsOnTarget({ dir }: MigrationFixture): readonly number[] {
   return keys.map(({ domains }) => domains);
 }
 
-/** The login of the new device has only domain 1. An old YubiHSM has a key in the domains 1 and 5. */
-async function withNarrowLogin(source: string, isExportable: boolean): Promise<MigrationFixture> {
+/** By default, the login of the new device has only domain 1. An old YubiHSM has a key in the domains 1 and 5. */
+async function withNarrowLogin(source: string, isExportable: boolean, domains = 1): Promise<MigrationFixture> {
   const devices = simulated('source', source) + simulated('target', 'yubihsm', LOGIN);
   const fixture = new MigrationFixture(devices, { WRAP: randomBytes(32).toString('hex') });
-  const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 1 };
+  const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains };
   await putLoginKey(join(fixture.dir, 'simulated/target'), rights);
   const [command, key] = aSigner('web', 1, isExportable);
   if (source === 'yubihsm')
@@ -73,20 +73,17 @@ test('a copy that lacks a domain keeps the old key until that is accepted', asyn
   await fixture.migrate(0);
 });
 
-soakTest(
-  'a key outside the domains of the login gets no offer of the input, which would change the other keys',
-  async () => {
-    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm', LOGIN));
-    const rights = { capabilities: CAPABILITY_NAMES, delegated: CAPABILITY_NAMES, domains: 0b11 };
-    await putLoginKey(join(fixture.dir, 'simulated/target'), rights);
-    const [command, key] = aSigner('web', 1, true);
-    await asAdministrator(fixture, (client) => client.create(command, { ...key, domains: 0b1000 }));
-    describe(fixture);
-    const { code, stdout } = await fixture.keyferry('migrate', '--yes');
-    expect([code, stdout.includes('domains: "1"'), domainsOnTarget(fixture)]).toEqual([3, false, []]);
-    expect(stdout).toMatch(/in\s+domain\s+4/);
-  },
-);
+test('the input serves only a key outside the domains of the login, which waits for it', async () => {
+  const fixture = await withNarrowLogin('yubihsm', true, 0b111);
+  const [command, key] = aSigner('web-outside', 2, true);
+  await asAdministrator(fixture, (client) => client.create(command, { ...key, domains: 0b1000 }));
+  describe(fixture);
+  const { stdout } = await fixture.keyferry('migrate', '--dry-run');
+  expect(stdout).toContain('domains: "1"');
+  describe(fixture, ', domains: "2,3"');
+  await fixture.keyferry('migrate', '--yes');
+  expect(domainsOnTarget(fixture).toSorted()).toEqual([0b1, 0b110]);
+});
 
 test('a successor that would lack a domain is blocked until that is accepted', async () => {
   const fixture = await withNarrowLogin('yubihsm', false);

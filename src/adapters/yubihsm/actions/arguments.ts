@@ -25,7 +25,7 @@ export const keyDomains = optional({
   kind: 'string',
   pattern: `^$|${DOMAINS.pattern}`,
   description:
-    'Domains of the new key, for example "1,3", or all that the login has. Default: those of the old key, or the only one of the login',
+    'Domains of a new key that inherits none which the login has, for example "1,3", or all. Default: the only one of the login',
 });
 
 const CAPABILITIES = { kind: 'list', of: { kind: 'enum', values: CAPABILITY_NAMES } } as const;

@@ -4,7 +4,7 @@
  */
 import type { ActionCall, Finding } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
-import { abilityDifference, lossFindings } from '../../../device/kit/lost-restrictions.ts';
+import { abilityDifference, allowedLosses, lossFindings } from '../../../device/kit/lost-restrictions.ts';
 import type { Difference } from '../../../device/properties/differences.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import {
@@ -30,27 +30,35 @@ export interface Inheriting {
 const oldDomains = ({ like, 'wrapped-key': wrapped }: Inheriting): number =>
   rightsFromText(wrapped?.payload?.rights ?? like?.record?.rights)?.domains ?? 0;
 
-/** Returns 0 if neither the playbook nor the old key names a domain that this login can give. */
+/**
+ * Returns 0 if neither the old key nor the playbook names a domain that this login can give. The old key comes first,
+ * because one input serves all keys of a run, and would open each key to the applications of the others.
+ */
 function namedDomains({ authority }: YubiHsm, args: Inheriting): number {
-  if (args.domains === 'all') return authority.domains;
-  return domainsMask(args.domains ?? '') ?? oldDomains(args) & authority.domains;
+  const own = oldDomains(args) & authority.domains;
+  if (own !== 0) return own;
+  return args.domains === 'all' ? authority.domains : (domainsMask(args.domains ?? '') ?? 0);
 }
 
 export const inheritedDomains = (hsm: YubiHsm, args: Inheriting): number =>
   namedDomains(hsm, args) || hsm.authority.domains;
 
-/** Every application in a domain of a key can use that key, so keyferry never chooses among several domains. */
+/**
+ * Every application in a domain of a key can use that key. So keyferry never chooses among several domains, and never
+ * moves a key into another domain by itself.
+ */
 function domainQuestion(hsm: YubiHsm, args: Inheriting): Finding | null {
-  const values = domainsText(hsm.authority.domains).split(',');
-  if (values.length === 1 || namedDomains(hsm, args) !== 0) return null;
-  // The input `domains` is no answer for one key of a YubiHSM, because it replaces the domains of all the others too.
-  if (oldDomains(args) !== 0) {
-    const way = 'use a login that is, or move this key in a wave of its own, with -i domains';
-    return block(`it is in domain ${domainsText(oldDomains(args))}, and the login of ${hsm.name} is not; ${way}`);
-  }
-  const fact = `the login of ${hsm.name} has ${values.length} domains, and every application in a domain of the new key can use it`;
+  if (namedDomains(hsm, args) !== 0) return null;
+  const [old, values] = [oldDomains(args), domainsText(hsm.authority.domains).split(',')];
+  if (values.length === 1 && (old === 0 || allowedLosses(args['allow-lost']).has('domains'))) return null;
+
+  const fact =
+    old === 0
+      ? `the login of ${hsm.name} has ${values.length} domains`
+      : `it is in domain ${domainsText(old)}, which the login of ${hsm.name} lacks`;
+  const way = `name those of its applications, for example with -i domains=${values[0]}`;
   return {
-    ...block(`${fact}; name those of its applications, for example with -i domains=${values[0]}`),
+    ...block(`${fact}, and every application in a domain of the new key can use it; ${way}`),
     cause: 'lacks-domains',
   };
 }

@@ -40,7 +40,8 @@ const POLICY = { effect: sorted, indifferent: '', way: 'Change the key policy wi
 export const LASTING_INPUTS: Readonly<Record<string, LastingInput>> = {
   extractable: {},
   exportable: {},
-  domains: { effect: sorted, indifferent: '' },
+  // A key of a YubiHSM keeps its own domains, and the gate compares them.
+  domains: { effect: (value, { rights }) => rights === undefined && sorted(value), indifferent: '' },
   keep: { effect: (value) => lossesIn(value).toSorted().join() },
   type: { effect: cipherType },
   rsa_bits: { effect: (value, { type, bits }) => type === 'rsa' && Math.max(bits, Number(value)) },

@@ -340,7 +340,8 @@ describe('unwrap-key', () => {
       'decrypt-cbc',
       'encrypt-cbc',
     ]);
-    expect(other?.domains).toBe(0b10000);
+    // A key that can keep a domain of its own gets no other.
+    expect(other?.domains).toBe(0b100);
   });
 
   const FOREIGN: KeyRef = {
