@@ -83,7 +83,7 @@ export const keystore = defineAdapter<Keystore>({
       const isTooLong = kind === 'rsa-oaep' && bits > 8 * oaepCapacity(MIN_WRAPPING_BITS, hash);
       return isTooLong ? 'the secret is too long for RSA-OAEP' : null;
     },
-    notes: (_store, { note }) => (note === undefined ? [] : [note]),
+    furtherUses: (_store, { furtherUses = [] }) => furtherUses,
     certificates: async (store, key) => store.chains.of(key),
     leftBehind: async (store) => store.leftBehind(),
   },

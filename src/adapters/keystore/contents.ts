@@ -6,6 +6,8 @@ import type { Restrictions } from '../../primitives/keys/restrictions.ts';
 
 export interface Entry {
   readonly alias: string | undefined;
+  /** Set if the format links the key to its certificate, which then has the same text. */
+  readonly link?: string | undefined;
   readonly material: KeyObject;
   /** True if only somebody who knows a password can read the key from the file. */
   readonly isEncrypted: boolean;
@@ -23,6 +25,10 @@ export interface Entry {
 
 export interface NamedCertificate {
   readonly alias?: string | undefined;
+  /** See `Entry`. */
+  readonly link?: string | undefined;
+  /** True if programs that use the file as their trust store accept the certificate as an authority. */
+  readonly isTrusted?: boolean;
   readonly certificate: X509Certificate;
 }
 

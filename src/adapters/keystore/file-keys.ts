@@ -15,7 +15,10 @@ export interface HeldKey extends StoredKey {
   readonly material: KeyObject;
   /** Only for private and public keys. */
   readonly spki?: Buffer | undefined;
-  readonly note?: string | undefined;
+  /** See `Entry`. */
+  readonly link?: string | undefined;
+  /** Uses that a copy gets if its device has them. */
+  readonly furtherUses?: readonly Usage[];
   readonly refusal?: string | undefined;
 }
 
@@ -26,15 +29,17 @@ const PRIVATE_USES: readonly Usage[] = ['sign', 'decrypt', 'unwrap', 'derive'];
 /** The key identifier of RFC 5280 §4.2.1.2, which certificates and many PKCS#11 programs use too. */
 export function keyIdentifier(spki: Uint8Array): string {
   const [, bits = spki] = elementsOf(spki);
-  return createHash('sha1').update(contentOf(bits).subarray(1)).digest('hex');
+  return sha1Id(contentOf(bits).subarray(1));
 }
+
+export const sha1Id = (content: string | Uint8Array): string => createHash('sha1').update(content).digest('hex');
 
 export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
   const aliases = new Set(entries.map(({ alias }) => alias));
   const labels = new Set<string>();
-  const firstLabels = new Map<string, string>();
+  const ids = new Set<string>();
   return entries.map((entry) => {
-    const { alias, material, hmacHash, restrictions, refusal } = entry;
+    const { alias, link, material, hmacHash, restrictions, refusal } = entry;
     const name = readable(alias || parse(path).name);
     let label = name;
     // A label that keyferry chooses must not take the alias of a later entry.
@@ -43,20 +48,19 @@ export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
     labels.add(label);
     const { uses, ...kind } = material.type === 'secret' ? secretKind(entry) : privateKind(material);
     // Everybody can read ids, so the id of a secret key does not depend on its material.
-    const id = kind.spki ? keyIdentifier(kind.spki) : createHash('sha1').update(label).digest('hex');
-    const twin = firstLabels.get(id);
-    firstLabels.set(id, twin ?? label);
-    const note =
-      twin === undefined
-        ? undefined
-        : `it is the same key as "${twin}", so both have one id and share one certificate; if applications need both labels, give this one a new-id in a list of keys`;
-    const attributes = { ...usageFor(kind, uses, entry.uses), extractable: true };
+    const usualId = kind.spki ? keyIdentifier(kind.spki) : sha1Id(label);
+    // Java finds a key through the id of its certificate, so each alias of one key needs an id of its own.
+    const id = ids.has(usualId) ? sha1Id(`${usualId}/${label}`) : usualId;
+    ids.add(id);
+    const furtherUses = entry.uses === undefined ? wrappingUses(kind) : [];
+    const attributes = { ...usageFor(kind, uses, entry.uses, furtherUses), extractable: true };
     return {
       ...kind,
       label,
       id,
+      link,
       material,
-      note,
+      furtherUses,
       attributes,
       refusal,
       ...((hmacHash ?? restrictions) !== undefined && { declared: { hmacHash, restrictions } }),
@@ -64,15 +68,28 @@ export function keysOf({ path, entries }: KeystoreFile): readonly HeldKey[] {
   });
 }
 
-/** Every use is stated, because a target would otherwise apply its own defaults, which often allow everything. */
+/**
+ * A program wraps a key by encrypting its bytes, so a cipher key of a file can do that too. Only PKCS#11 tells these
+ * uses apart from encryption.
+ */
+function wrappingUses({ type }: Pick<Kind, 'type'>): readonly Usage[] {
+  if (type === 'rsa') return ['unwrap'];
+  return type === 'aes' || type === 'des3' ? ['wrap', 'unwrap'] : [];
+}
+
+/**
+ * Every use is stated, because a target would otherwise apply its own defaults, which often allow everything. The
+ * `further` uses are left out, so a new key neither needs nor gains them.
+ */
 function usageFor(
   kind: Pick<Kind, 'class' | 'type'>,
   usual: readonly Usage[],
-  stated: readonly Usage[] = usual,
+  stated: readonly Usage[] | undefined,
+  further: readonly Usage[],
 ): StoredKey['attributes'] {
-  const wrapping: readonly Usage[] = kind.type === 'aes' || kind.type === 'rsa' ? ['wrap', 'unwrap'] : [];
-  const names = kind.class === 'private' ? PRIVATE_USES : USAGE_ATTRIBUTES;
-  return Object.fromEntries(names.map((use) => [use, stated.includes(use) && [...usual, ...wrapping].includes(use)]));
+  const possible = [...usual, ...wrappingUses(kind)];
+  const names = (kind.class === 'private' ? PRIVATE_USES : USAGE_ATTRIBUTES).filter((use) => !further.includes(use));
+  return Object.fromEntries(names.map((use) => [use, (stated ?? usual).includes(use) && possible.includes(use)]));
 }
 
 function secretKind({ material, secretType = 'other', algorithm = secretType }: Entry): Kind {
@@ -85,6 +102,12 @@ function secretKind({ material, secretType = 'other', algorithm = secretType }: 
   return { class: 'secret', type: 'other', bits, algorithm: name, uses: [], reason };
 }
 
+/** A key that cannot move still works, so nobody must take it for a key without a use. */
+const OTHER_USES: readonly (readonly [algorithm: RegExp, uses: readonly Usage[]])[] = [
+  [/dsa/, ['sign']],
+  [/^dh$/, ['derive']],
+];
+
 function privateKind(material: KeyObject): Kind {
   const algorithm = material.asymmetricKeyType ?? 'unknown';
   const spki = spkiOf(material);
@@ -95,9 +118,11 @@ function privateKind(material: KeyObject): Kind {
   }
   const curve = ecFromSpki(spki)?.curve;
   if (curve !== undefined) return { ...kind, ...kindOnCurve(curve), uses: CURVE_PARAMETERS[curve].uses };
-  if (algorithm !== 'ec')
-    return { ...kind, type: 'other', algorithm, uses: [], reason: `keyferry does not move ${algorithm} keys` };
+  if (algorithm !== 'ec') {
+    const uses = OTHER_USES.find(([pattern]) => pattern.test(algorithm))?.[1] ?? [];
+    return { ...kind, type: 'other', algorithm, uses, reason: `keyferry does not move ${algorithm} keys` };
+  }
   const reason =
     'its curve is unknown, or has an unusual form; try: openssl ec -param_enc named_curve -conv_form uncompressed';
-  return { ...kind, type: 'ec', uses: [], reason };
+  return { ...kind, type: 'ec', uses: ['sign', 'derive'], reason };
 }

@@ -36,7 +36,7 @@ export function readJks(bytes: Buffer, passwords: Passwords): Contents {
   const entries = keys.map(({ alias, encrypted }): Entry => {
     const opened = withAny(passwords.keys, (password) => decrypt(encrypted, password));
     if (opened === null) throw wrongKeyPassword(alias);
-    return { alias, isEncrypted: opened.isEncrypted, material: privateKeyFrom(opened.result, alias) };
+    return { alias, link: alias, isEncrypted: opened.isEncrypted, material: privateKeyFrom(opened.result, alias) };
   });
   return { format: 'JKS', entries, certificates, others: trailingExtras(bytes.subarray(length + SHA1_BYTES)) };
 }
@@ -66,11 +66,13 @@ function recordsOf(body: Buffer): Records & { readonly length: number } {
     const tag = number();
     const alias = text();
     take(DATE_BYTES);
-    if (tag === TAG.trustedCertificate) records.certificates.push({ alias, certificate: certificate() });
+    if (tag === TAG.trustedCertificate)
+      records.certificates.push({ alias, isTrusted: true, certificate: certificate() });
     else if (tag === TAG.privateKey) {
       const [, data = body.subarray(0, 0)] = elementsOf(take(number()));
       records.keys.push({ alias, encrypted: contentOf(data) });
-      for (let chain = number(); chain > 0; chain -= 1) records.certificates.push({ certificate: certificate() });
+      for (let position = 0, length = number(); position < length; position += 1)
+        records.certificates.push({ link: position === 0 ? alias : undefined, certificate: certificate() });
     } else throw damaged('it has an entry of an unknown type');
   }
   return { ...records, length: at };

@@ -78,7 +78,8 @@ export async function readPem(bytes: Buffer, passwords: Passwords): Promise<Cont
     else if (PLAIN_KEY.test(label)) entries.push({ alias, isEncrypted: false, material: privateKeyFrom(pem, alias) });
     else if (COSIGN_KEY.test(label)) throw cosignKey();
     else if (/PRIVATE|SECRET/i.test(label)) throw unsupported(`a block of the type ${label}`);
-    else if (label.endsWith('CERTIFICATE')) certificates.push({ alias, certificate: new X509Certificate(pem) });
+    else if (label.endsWith('CERTIFICATE'))
+      certificates.push({ alias, isTrusted: label === 'TRUSTED CERTIFICATE', certificate: new X509Certificate(pem) });
     else if (label === 'PKCS7') {
       const bundle = certificatesOfPkcs7(der());
       for (const each of bundle ?? []) certificates.push({ certificate: new X509Certificate(each) });

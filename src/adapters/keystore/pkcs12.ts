@@ -25,6 +25,9 @@ import { privateKeyFrom } from './private-keys.ts';
 const DATA = '1.2.840.113549.1.7.1';
 const ENCRYPTED_DATA = '1.2.840.113549.1.7.6';
 const FRIENDLY_NAME = '1.2.840.113549.1.9.20';
+const LOCAL_KEY_ID = '1.2.840.113549.1.9.21';
+/** Java marks a trusted entry with this attribute (TrustedKeyUsage in OpenJDK's PKCS12KeyStore.java). */
+const JAVA_TRUST = '2.16.840.1.113894.746875.1.1';
 const X509 = '1.2.840.113549.1.9.22.1';
 const BAG = {
   key: '1.2.840.113549.1.12.10.1.1',
@@ -43,6 +46,9 @@ interface Bag {
   readonly type: string;
   readonly value: Ber;
   readonly alias: string | undefined;
+  /** The localKeyId, in hex. */
+  readonly link: string | undefined;
+  readonly isTrusted: boolean;
   /** True if the bag is inside an encrypted part of the file. */
   readonly isEncrypted: boolean;
   /** Null unless the bag is a key with an encryption of its own. */
@@ -87,16 +93,16 @@ function contentsOf(content: Buffer, mac: Ber | undefined, passwords: Passwords)
   const entries: Entry[] = [];
   const certificates: NamedCertificate[] = [];
   const others: Extra[] = [];
-  for (const { type, value, alias, isEncrypted, decryption } of bags) {
+  for (const { type, value, alias, link, isTrusted, isEncrypted, decryption } of bags) {
     if (decryption !== null) {
       const opened = withAny(passwords.keys.flatMap(formsOf), decryption);
       if (opened === null) throw mac === undefined ? wrongPassword() : wrongKeyPassword(alias);
       const key =
         type === BAG.secret ? secretOf(opened.result) : { material: privateKeyFrom(opened.result.der, alias) };
-      entries.push({ alias, isEncrypted: isEncrypted || opened.isEncrypted, ...key });
-    } else if (type === BAG.key) entries.push({ alias, isEncrypted, material: privateKeyFrom(value.der, alias) });
+      entries.push({ alias, link, isEncrypted: isEncrypted || opened.isEncrypted, ...key });
+    } else if (type === BAG.key) entries.push({ alias, link, isEncrypted, material: privateKeyFrom(value.der, alias) });
     else if (type === BAG.certificate && value.at(0).oid === X509)
-      certificates.push({ alias, certificate: new X509Certificate(value.at(1, 0).bytes) });
+      certificates.push({ alias, link, isTrusted, certificate: new X509Certificate(value.at(1, 0).bytes) });
     else if (type === BAG.certificate || type === BAG.crl)
       others.push(dataExtra(alias || `a bag of the type ${type}`, value.der));
     // An unknown bag may be a key, and no key may be left out silently.
@@ -110,12 +116,15 @@ function bagsOf(safeContents: Ber, isEncrypted: boolean, schemes: PasswordScheme
     const type = bag.at(0).oid;
     const value = bag.at(1, 0);
     if (type === BAG.nested) return bagsOf(value, isEncrypted, schemes);
-    const name = bag.children[2]?.children.find((attribute) => attribute.at(0).oid === FRIENDLY_NAME);
+    const attribute = (oid: string): Ber | undefined =>
+      bag.children[2]?.children.find((each) => each.at(0).oid === oid);
+    const alias = attribute(FRIENDLY_NAME)?.at(1, 0).text;
+    const link = attribute(LOCAL_KEY_ID)?.at(1, 0).bytes.toString('hex');
     // Java stores a secret key like an encrypted private key, inside a secret bag.
     const isJavaSecret = type === BAG.secret && value.at(0).oid === BAG.shroudedKey;
     const shrouded = isJavaSecret ? value.at(1, 0).bytes : type === BAG.shroudedKey ? value.der : null;
     const decryption = shrouded && schemes.keyDecryption(shrouded);
-    return { type, value, alias: name?.at(1, 0).text, isEncrypted, decryption };
+    return { type, value, alias, link, isTrusted: attribute(JAVA_TRUST) !== undefined, isEncrypted, decryption };
   });
 }
 

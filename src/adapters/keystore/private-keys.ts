@@ -62,6 +62,19 @@ const numberIn = (field: Uint8Array): bigint =>
 export const isMultiPrime = (key: KeyObject): boolean =>
   key.asymmetricKeyType === 'rsa' && withRsaFields(key, ({ length }) => length > 9);
 
+/**
+ * Devices know no RSA-PSS keys (RFC 4055 §3.1). So such a key becomes an ordinary RSA key that may only sign with that
+ * padding. The restriction has the name of the capability that says the same on a YubiHSM.
+ */
+export function withoutPssType(entry: Entry): Entry {
+  if (entry.material.asymmetricKeyType !== 'rsa-pss') return entry;
+  const material = wiping(entry.material.export({ type: 'pkcs8', format: 'der' }), (der) => {
+    const [, , numbers = der] = elementsOf(der);
+    return wiping(Buffer.from(contentOf(numbers)), (key) => createPrivateKey({ key, format: 'der', type: 'pkcs1' }));
+  });
+  return { ...entry, material, uses: ['sign'], restrictions: { capabilities: 'sign-pss' } };
+}
+
 /** Returns the key, with those RSA numbers corrected that follow from the others. Throws if it is damaged. */
 export function soundKey({ material, alias }: Entry): KeyObject {
   if (fitsPublicKey(material)) return material;

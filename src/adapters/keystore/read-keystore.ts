@@ -8,7 +8,7 @@ import { type Contents, damaged, type Passwords, unreadable, wiping } from './co
 import { readJks } from './jks.ts';
 import { readJwk } from './jwk.ts';
 import { readPem } from './pem-file.ts';
-import { soundKey } from './private-keys.ts';
+import { soundKey, withoutPssType } from './private-keys.ts';
 import { SEQUENCE, unreadBinary, unreadText } from './unread-formats.ts';
 
 const MAX_MEBIBYTES = 8;
@@ -61,7 +61,8 @@ async function checkedContents(path: string, bytes: Buffer, passwords: Passwords
       `has no private or secret key${contents.others.some(({ kind }) => kind === 'data') ? ' in a form that keyferry reads' : ''}`,
       'Set "path" to the file with the keys.',
     );
-  return { ...contents, entries: contents.entries.map((entry) => ({ ...entry, material: soundKey(entry) })) };
+  const entries = contents.entries.map(withoutPssType).map((entry) => ({ ...entry, material: soundKey(entry) }));
+  return { ...contents, entries };
 }
 
 async function contentsOf(path: string, bytes: Buffer, passwords: Passwords): Promise<Contents | null> {

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { certificateFields } from '../../primitives/formats/certificates/certificate-fields.ts';
 import { certificateRole } from '../../primitives/formats/certificates/certificate-role.ts';
-import { labelText } from '../../primitives/keys/key-record.ts';
+import { labelHex, labelText } from '../../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import { isPublicObject, type OtherObject } from '../adapter.ts';
 
@@ -20,3 +20,18 @@ export function listedObject(
   const publicKey = spkiSha256(certificateFields(content).publicKey);
   return { ...object, name, digest, publicKey, role: certificateRole(content) };
 }
+
+/** Describes a mark of trust as an object of its own, which `allow_lost` can let go. `label` is hex. */
+export const markOf = (
+  id: string,
+  label: string,
+  content: Uint8Array | null,
+  salt: Uint8Array | null,
+): OtherObject => ({
+  ...listedObject({ kind: 'other', id, label, owners: [] }, content, salt),
+  loss: 'trusted',
+});
+
+/** The mark is named after the content, because a copy can have another label and id. */
+export const trustedMark = (name: string, content: Uint8Array | null, salt: Uint8Array | null): OtherObject =>
+  markOf('', labelHex(`CKA_TRUSTED of ${name}`), content, salt);

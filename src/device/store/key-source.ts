@@ -1,9 +1,10 @@
 /** The actions with which a KeyStore hands out its keys, wrapped under the public key of another device. */
 import type { Certificates } from '../../primitives/formats/certificates/certificates.ts';
-import { usageOf } from '../../primitives/keys/key-record.ts';
+import { type Usage, usageOf, usesIn } from '../../primitives/keys/key-record.ts';
 import { modulusBits, rsaFromSpki, spkiFromPem, spkiSha256 } from '../../primitives/keys/public-key.ts';
 import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
-import { blocks, done } from '../kit/action.ts';
+import { blockMechanism } from '../adapter.ts';
+import { blocks, done, note } from '../kit/action.ts';
 import { sourceCompanions } from '../kit/companions.ts';
 import { IMPORT_PUBLIC_KEY, WRAP_KEY } from '../kit/contracts.ts';
 import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';
@@ -23,6 +24,8 @@ export interface KeySource<Store extends KeyStore> {
   wrap(store: Store, key: KeyOf<Store>, wrappingKey: KeyOf<Store>, mechanism: string): Promise<Uint8Array>;
   /** Says why the device would not wrap this key with this mechanism, so that the plan tries another. */
   refusal?(store: Store, key: KeyOf<Store>, mechanism: string): string | null;
+  /** Uses that the attributes of the key leave out. A copy gets them if its device has them, and needs none. */
+  furtherUses?(store: Store, key: KeyOf<Store>): readonly Usage[];
   /** Sentences for the plan and the check about this key, for example about a part of it that cannot travel. */
   notes?(store: Store, key: KeyOf<Store>): readonly string[];
   /** The certificates of a private key. Absent: the device has none. */
@@ -65,24 +68,36 @@ const importPublicKey = <Store extends KeyStore>(source: KeySource<Store>): Stor
     },
   });
 
+function usesNote({ attributes }: StoredKey, further: readonly Usage[] = []): readonly string[] {
+  if (further.length === 0) return [];
+  const [usual, more] = [usesIn(attributes).join(' and '), further.join(' and ')];
+  return [`its source names no uses, so its copy may ${usual}, and on a PKCS#11 device also ${more}`];
+}
+
 function wrapKey<Store extends KeyStore>(source: KeySource<Store>): StoreAction<Store> {
-  const refusal = (open: OpenStore<Store>, key: KeyOf<Store>, mechanism: string): string | null => {
+  const unfit = (open: OpenStore<Store>, key: KeyOf<Store>, mechanism: string): string | null => {
     if (open.facts.capabilities.wrap?.includes(mechanism) !== true) return `${open.name} cannot wrap with ${mechanism}`;
-    if (key.class === 'private' && mechanism.startsWith('rsa-oaep')) return 'RSA-OAEP wraps only secret keys';
-    return open.record(key).reason ?? source.refusal?.(open.store, key, mechanism) ?? null;
+    return key.class === 'private' && mechanism.startsWith('rsa-oaep') ? 'RSA-OAEP wraps only secret keys' : null;
   };
+  const refusal = (open: OpenStore<Store>, key: KeyOf<Store>, mechanism: string): string | null =>
+    open.record(key).reason ?? source.refusal?.(open.store, key, mechanism) ?? null;
   return actionsIn<Store>()({
     spec: { ...WRAP_KEY, ...(source.isPlaintext === true ? { exposes: 'plaintext' } : {}) },
     async preview(open, { key: ref, mechanism }) {
       if (ref === undefined || mechanism === undefined) return [];
       const key = await open.locate(ref);
-      const notes = (source.notes?.(open.store, key) ?? []).map((reason) => ({ level: 'note', reason }) as const);
-      return [...blocks(refusal(open, key, mechanism)), ...notes];
+      const notes = [
+        ...(source.notes?.(open.store, key) ?? []),
+        ...usesNote(key, source.furtherUses?.(open.store, key)),
+      ];
+      // A key that no mechanism can move gets the offer of a successor.
+      const fact = unfit(open, key, mechanism);
+      return [...(fact === null ? blocks(refusal(open, key, mechanism)) : [blockMechanism(fact)]), ...notes.map(note)];
     },
     async perform(open, { args }) {
       const { mechanism } = args;
       const key = await open.locate(args.key);
-      const reason = refusal(open, key, mechanism);
+      const reason = unfit(open, key, mechanism) ?? refusal(open, key, mechanism);
       if (reason !== null) {
         const code = open.record(key).exportable ? 'capability-missing' : 'key-not-extractable';
         throw open.fail(code, `the ${keyInWords(key)} cannot be wrapped: ${reason}.`);
@@ -91,12 +106,13 @@ function wrapKey<Store extends KeyStore>(source: KeySource<Store>): StoreAction<
       if (wrappingKey.class !== 'public')
         throw open.fail('argument-invalid', `the ${keyInWords(wrappingKey)} is no wrapping key.`);
       const bytes = await source.wrap(open.store, key, wrappingKey, mechanism);
+      const further = (source.furtherUses?.(open.store, key) ?? []).map((use) => [use, true] as const);
       const payload = {
         class: key.class,
         type: key.type,
         bits: key.bits,
         curve: key.curve,
-        usage: usageOf(key.attributes),
+        usage: Object.assign(usageOf(key.attributes), Object.fromEntries(further)),
       };
       return done({ data: { kind: 'wrapped-key', mechanism, bytes, payload } satisfies WrappedKey });
     },

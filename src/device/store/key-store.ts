@@ -71,6 +71,8 @@ export interface StoredObject {
   readonly content: Uint8Array | null;
   /** For a certificate: the ids of the private keys that it belongs to, or whose chain it is part of. */
   readonly owners?: readonly string[] | undefined;
+  /** True for a certificate that the device marks as trusted. No copy gets the mark, so people must accept its loss. */
+  readonly isTrusted?: boolean | undefined;
 }
 
 export interface StoreFacts {

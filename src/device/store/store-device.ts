@@ -1,4 +1,5 @@
 /** Derives the methods of a KeyDevice from a KeyStore. */
+import { nameIn } from '../../primitives/formats/certificates/certificates.ts';
 import { type EcbSample, FINGERPRINT_METHODS, type Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import {
   carriesMark,
@@ -24,7 +25,7 @@ import type {
 import { inParallel } from '../in-parallel.ts';
 import { ActingDevice } from '../kit/acting-device.ts';
 import type { ActionTable, Arguments, Source } from '../kit/action.ts';
-import { listedObject } from '../kit/listed-object.ts';
+import { listedObject, trustedMark } from '../kit/listed-object.ts';
 import { groupRepeated } from '../kit/repeated-keys.ts';
 import { KeyNotes } from '../properties/key-notes.ts';
 import { forgetHoldings } from './arrivals.ts';
@@ -61,9 +62,12 @@ export class StoreDevice<Store extends KeyStore> extends ActingDevice<OpenStore<
     const list = open.store.otherObjects?.bind(open.store);
     if (list !== undefined)
       this.otherObjects = async (salt) =>
-        (await list()).map(({ kind, label, id = '', owners = [], content }) =>
-          listedObject({ kind, id, label: labelHex(label), owners }, content, salt),
-        );
+        (await list()).flatMap(({ kind, label, id = '', owners = [], content, isTrusted }) => {
+          const object = listedObject({ kind, id, label: labelHex(label), owners }, content, salt);
+          return isTrusted && content !== null
+            ? [object, trustedMark(nameIn({ der: content }), content, salt)]
+            : object;
+        });
   }
 
   async describe(): Promise<DeviceDescription> {

@@ -87,7 +87,10 @@ export function keyDifference(planned: KeyRecord, record: KeyRecord, steps: read
   if (planned.versions !== undefined && copiesVersions(steps))
     compare('its latest version', planned.versions.latest, record.versions?.latest);
   for (const name of ATTRIBUTE_NAMES) {
-    compare(kebabName(name), planned.attributes[name], record.attributes[name]);
+    // Plans of earlier releases deny the uses about which a key file says nothing.
+    const isUnstated = planned.attributes[name] === false && record.attributes[name] === undefined;
+    if (!isUnstated || (name !== 'wrap' && name !== 'unwrap'))
+      compare(kebabName(name), planned.attributes[name], record.attributes[name]);
   }
   for (const name of RESTRICTION_NAMES) {
     // The quorum of a key never changes, so a failure to read it again is no difference.

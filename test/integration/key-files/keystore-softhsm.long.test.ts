@@ -1,14 +1,16 @@
 /** Moves keys from the files of OpenSSL and keytool into SoftHSM. keytool then signs with them through SunPKCS11. */
 import { execSync } from 'node:child_process';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { keysOf } from '../../../src/adapters/keystore/file-keys.ts';
 import { readKeystore } from '../../../src/adapters/keystore/read-keystore.ts';
 import { lastJson, startCli } from '../../support/cli/built-cli.ts';
+import { openDevice } from '../../support/engine/adapters.ts';
 import { keystoreFolder, PASSWORD, writeCertifiedKeys } from '../../support/files/keystore-files.ts';
 import { makeSoftHsmToken } from '../../support/modules/softhsm.ts';
+import { openContext } from '../../support/pkcs11/pkcs11-devices.ts';
 import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const KEY_PASSWORD = 'battery-staple-8';
@@ -66,6 +68,12 @@ it.each(everyNth(2, FILES))('%s arrives in SoftHSM, and keytool signs with its k
   const own = (await open(file, PASSWORD, [PASSWORD, KEY_PASSWORD])).certificates[0]?.certificate;
   expect(own && new X509Certificate(chain).verify(own.publicKey)).toBe(true);
   if (alias === 'java') expect((await keyferry(file, 'check source target')).code).toBe(0);
+  if (alias === 'java')
+    expect(JSON.parse((await keyferry(file, 'keys target --json')).stdout)).toMatchObject({
+      keys: expect.arrayContaining([
+        expect.objectContaining({ label: 'data', attributes: expect.objectContaining({ wrap: true, unwrap: true }) }),
+      ]),
+    });
   if (alias === 'modern') expect(keytool(`-list -v -alias ${alias} ${hsm}`, env)).toContain('Owner: CN=authority');
 });
 
@@ -89,9 +97,28 @@ it('no key and no password is in the output, the traces or the journals of these
   expect(forms.filter((form) => everything.includes(form))).toEqual([]);
 });
 
-it('the plan blocks an Ed25519 key, which SoftHSM can use but not unwrap', async () => {
+it('an Ed25519 key, which SoftHSM can use but not unwrap, gets the offer of a successor', async () => {
   write('ed.pem', openssl('genpkey -algorithm ed25519'));
-  expect((await keyferry('ed.pem', 'plan to-hsm --items')).stdout).toContain('cannot unwrap ed25519 keys');
+  const migration = write('migration.yaml', 'keyferry: 1\nmigration: ed\nfrom: source\nto: target\n');
+  const { stdout } = await keyferry('ed.pem', 'migrate --dry-run');
+  rmSync(migration);
+  expect(stdout).toMatch(/cannot\s+unwrap\s+ed25519\s+keys/);
+  expect(stdout).toContain('# disposition: replace');
+});
+
+it.each(['PKCS12', 'JKS'])('%s: a trusted entry is an object that needs consent', async (type) => {
+  const file = `trust.${type}`;
+  const passwords = `-srcstorepass ${PASSWORD} -deststorepass ${PASSWORD}`;
+  keytool(`-importkeystore -srckeystore modern.p12 -destkeystore ${file} -deststoretype ${type} ${passwords}`);
+  keytool(`-importcert -noprompt -alias root -file ca.crt ${store(file)}`);
+  const values = { path: folder.path(file), password: { env: 'PASSWORD' } };
+  const device = await openDevice({ name: 'old', adapter: 'keystore', driver: 'file', values }, openContext(PASSWORD));
+  const objects = (await device.otherObjects?.(null).finally(() => device.close())) ?? [];
+  expect(objects.map(({ name, loss }) => [name, loss]).toSorted()).toEqual([
+    ['"CKA_TRUSTED of CN=authority"', 'trusted'],
+    ['"modern"', undefined],
+    ['"root"', undefined],
+  ]);
 });
 
 soakTest('JKS: reads what keytool has converted, and tells the two passwords and damage apart', async () => {
@@ -113,10 +140,7 @@ soakTest('JKS: one key under two aliases with their own passwords arrives twice,
   );
   keytool(`-keyclone -alias one -destalias two -keypass ${KEY_PASSWORD} -new ${PASSWORD}-2 ${store('twins.jks')}`);
   write('twins.jks', Buffer.concat([read('twins.jks'), Buffer.from('\r\n')]));
-  const { stdout } = await keyferry('twins.jks', 'plan to-hsm --json');
-  expect(stdout).toContain('so both have one id and share one certificate');
-  write('twins.csv', 'label,new-id\none,\ntwo,02\n');
-  expect((await keyferry('twins.jks', 'run to-hsm --keys twins.csv --allow-plaintext --yes')).code).toBe(0);
+  expect((await keyferry('twins.jks', 'run to-hsm --allow-plaintext --yes')).code).toBe(0);
   for (const alias of ['one', 'two'])
     expect(keytool(`-certreq -alias ${alias} ${hsm}`, env)).toContain('CERTIFICATE REQUEST');
 });

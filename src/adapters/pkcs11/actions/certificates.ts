@@ -128,7 +128,7 @@ const withNewName = ({ id, ...certificate }: Certificate, { newName, locator, re
 
 /** An issuer counts as present under any id. */
 async function missingOn(token: Token, like: KeyRef, { certificates: given, issuers = [] }: Certificates) {
-  const certificates = given.map((certificate) => withNewName(certificate, like));
+  const certificates = given.map((each) => (each.keepsName ? each : withNewName(each, like)));
   const isStored = await Promise.all(certificates.map((each) => isOnToken(token, each, each.id ?? like.locator.id)));
   const isThere = await Promise.all(issuers.map((issuer) => isOnToken(token, issuer)));
   return {

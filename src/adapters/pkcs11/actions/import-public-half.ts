@@ -52,7 +52,7 @@ const templateFor = (token: Token, like: KeyRef, publicKey: PublicKey) =>
     algorithm: like.record?.algorithm,
     spki: spkiFromPem(publicKey.pem),
     traits: publicKey.traits ?? {},
-    usage: publicUsageFor({ sign: true, ...like.record?.attributes }),
+    usage: publicUsageFor({ sign: true, unwrap: like.record?.attributes.decrypt, ...like.record?.attributes }),
   });
 
 async function isOnToken(token: Token, like: KeyRef, publicKey: PublicKey | undefined): Promise<boolean> {

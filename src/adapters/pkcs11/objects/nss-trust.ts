@@ -7,7 +7,7 @@
 import type { Finding, OtherObject } from '../../../device/adapter.ts';
 import { inParallel } from '../../../device/in-parallel.ts';
 import { note } from '../../../device/kit/action.ts';
-import { listedObject } from '../../../device/kit/listed-object.ts';
+import { markOf, trustedMark } from '../../../device/kit/listed-object.ts';
 import { UNTRUSTED } from '../../../device/properties/differences.ts';
 import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
 import type { Certificate } from '../../../primitives/formats/certificates/certificates.ts';
@@ -124,15 +124,9 @@ export async function trustObjects(
   return { handles: all.map(({ handle }) => handle), objects: [...objects, ...(await trustedObjects(token, salt))] };
 }
 
-const markOf = (id: string, label: string, content: Uint8Array | null, salt: Uint8Array | null): OtherObject => ({
-  ...listedObject({ kind: 'other', id, label, owners: [] }, content, salt),
-  loss: 'trusted',
-});
-
-/** The marks are named after the content, because a copy can have another label and id. Throws CryptokiError. */
+/** Throws CryptokiError. */
 async function trustedObjects(token: Token, salt: Uint8Array | null): Promise<readonly OtherObject[]> {
-  const mark = (name: string, content: Uint8Array | null): OtherObject =>
-    markOf('', labelHex(`CKA_TRUSTED of ${name}`), content, salt);
+  const mark = (name: string, content: Uint8Array | null): OtherObject => trustedMark(name, content, salt);
   // The list of all objects reports a class that the token cannot list.
   const stored = await allCertificates(token, true).catch((error: unknown) => {
     if (!(error instanceof FailedSearch)) throw error;

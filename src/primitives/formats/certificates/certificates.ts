@@ -26,6 +26,8 @@ export interface Certificate {
   readonly rights?: string;
   /** The object that holds it on a YubiHSM. Another YubiHSM gets the same object. */
   readonly opaque?: OpaqueObject;
+  /** True if it keeps its label and id when its key gets a new name. */
+  readonly keepsName?: true;
   /** True if it has the id of the key, but the public key of no key. It only moves with the key. */
   readonly isStray?: true;
 }

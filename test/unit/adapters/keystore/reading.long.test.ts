@@ -52,6 +52,16 @@ describe('PKCS#12', () => {
     await expectEcKey(await open(pkcs12(options, password), password), 'wéb');
   });
 
+  it('gives the name of the key only to the certificate of its entry', async () => {
+    openssl('req -x509 -new -key ec.pem -subj /CN=wéb -utf8 -out earlier.crt');
+    const store = await open(pkcs12(' -certfile earlier.crt'));
+    const [key] = await store.keys();
+    const [own, earlier] = key === undefined ? [] : store.chains.of(key).certificates;
+    expect(own).toEqual({ der: derOf('ec.crt'), label: labelHex('wéb') });
+    expect(earlier).toMatchObject({ der: derOf('earlier.crt'), id: expect.any(String), keepsName: true });
+    expect([earlier?.label === own?.label, earlier?.id === key?.id]).toEqual([false, false]);
+  });
+
   it('reads the indefinite lengths that NSS writes', async () => {
     write('for-nss.p12', pkcs12());
     mkdirSync(folder.path('nss'));
@@ -106,6 +116,21 @@ describe('PEM', () => {
     expect((await open(Buffer.concat(['ec.pem', 'rsa.crt'].map(read)))).leftBehind()).toEqual([
       'certificates that belong to no key stay in store.bin: rsa',
     ]);
+  });
+
+  it('gives each alias of one key its own id and the certificate', async () => {
+    const store = await open(Buffer.concat(['ec.pem', 'ec.pem', 'ec.crt'].map(read)));
+    const keys = await store.keys();
+    expect(new Set(keys.map(({ id }) => id)).size).toBe(2);
+    expect(keys.map((key) => store.chains.of(key).certificates)).toEqual(
+      ['store', 'store-2'].map((label) => [{ der: derOf('ec.crt'), label: labelHex(label) }]),
+    );
+  });
+
+  it('takes an RSA-PSS key for an RSA key that only signs with that padding', async () => {
+    const [key] = await keysIn(openssl('genpkey -algorithm RSA-PSS'));
+    const limited = { type: 'rsa', bits: 2048, declared: { restrictions: { capabilities: 'sign-pss' } } };
+    expect(key).toMatchObject({ ...limited, attributes: { sign: true, decrypt: false, unwrap: false } });
   });
 
   it('refuses a file in which a key has lost its first or last line', async () => {
