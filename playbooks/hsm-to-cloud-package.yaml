@@ -21,7 +21,7 @@ inputs:
   prefix: { type: string, description: selects the keys whose label begins with this text }
   hash: { type: string, enum: [sha1, sha256], default: sha256, description: "the hash of RSA-OAEP. Azure accepts only sha1, and Oracle only sha256" }
   with_id: { type: boolean, default: false, description: "adds the id of each key to the name of its file, for keys with the same label" }
-  signature: { type: string, enum: [pss, pkcs1], default: pss, description: "the padding of signatures with RSA keys in Google Cloud, which nobody can change after the import. Other services do not fix it" }
+  signature: { type: string, enum: [auto, pss, pkcs1], default: auto, description: "the padding of signatures with RSA keys in Google Cloud, which nobody can change after the import. auto: pkcs1 for a key that allows only that, and otherwise pss" }
   raw_aes: { type: string, enum: [none, gcm, cbc, ctr], default: none, description: "imports AES keys into Google Cloud for raw encryption in this mode, which nobody can change later. With none, AES-256 keys cannot decrypt old data there" }
   allow_rotation: { type: boolean, default: true, description: "whether Vault or OpenBao may rotate the keys, which nobody can change after the import" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, because no cloud knows them" }

@@ -97,6 +97,7 @@ each:
           expires: "${{ inputs.expires }}"
           lost: "${{ inputs.lost }}"
           allow-disabled: "${{ inputs.allow_disabled }}"
+          allow-lost: allowed-mechanisms # an escrow copy may have them, and the KMS key stays as it was
   - when: key.class == "private"
     steps:
       - id: wrapped_pair
@@ -112,6 +113,7 @@ each:
           expires: "${{ inputs.expires }}"
           lost: "${{ inputs.lost }}"
           allow-disabled: "${{ inputs.allow_disabled }}"
+          allow-lost: allowed-mechanisms # an escrow copy may have them, and the KMS key stays as it was
   # A key that was rotated works only when all its materials are back.
   - do: account.check-usable
     with: { key: "${{ steps.kms_key.key }}", if-complete: true, if-enabled: true }

@@ -2,7 +2,7 @@
  * C_Encrypt, C_Decrypt and C_Sign for each mechanism: ECB, CBC, CMAC, HMAC, RSA and ECDSA. Only single-part operations.
  */
 import { constants, createHash, createHmac, privateEncrypt, publicEncrypt, sign } from 'node:crypto';
-import { CKK, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
+import { CKG, CKK, CKM, CKO, CKR } from '../../adapters/pkcs11/module/constants.ts';
 import type { Mechanism } from '../../adapters/pkcs11/module/cryptoki.ts';
 import { decryptGcm, encryptGcm, gcmParameter } from './aes-gcm.ts';
 import { BLOCK_BYTES, type Cipher, cbc, cmac, type Direction, ecb, initialisationVector } from './block-cipher.ts';
@@ -119,7 +119,7 @@ const HMAC_KEY_TYPE = {
 const isHashWeaker = ({ hash = 'sha512' }: MechanismRow, signature: Uint8Array): boolean =>
   hash !== 'sha512' && createHash(hash).digest().length < signature.length / 2;
 
-export function signData({ row, key, data }: CryptoInput): Uint8Array {
+export function signData({ row, mechanism: { parameter }, key, data }: CryptoInput): Uint8Array {
   switch (row.operation) {
     case 'aes-cmac':
       return cmac('aes', key.material, data);
@@ -135,6 +135,12 @@ export function signData({ row, key, data }: CryptoInput): Uint8Array {
     case 'rsa-pkcs':
       if (data.length > modulusBytes(key) - 11) refuse(CKR.DATA_LEN_RANGE);
       return privateEncrypt({ key: asymmetricKey(key), padding: constants.RSA_PKCS1_PADDING }, data);
+    case 'rsa-pss': {
+      if (parameter?.kind !== 'pss' || parameter.hash !== CKM.SHA256 || parameter.mgf !== CKG.MGF1_SHA256)
+        refuse(CKR.MECHANISM_PARAM_INVALID);
+      const padding = constants.RSA_PKCS1_PSS_PADDING;
+      return sign('sha256', data, { key: asymmetricKey(key), padding, saltLength: parameter.saltBytes });
+    }
     case 'eddsa':
       return sign(null, data, asymmetricKey(key));
     case 'ecdsa': {

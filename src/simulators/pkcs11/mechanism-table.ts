@@ -22,6 +22,8 @@ export type MechanismOperation =
   | 'hmac'
   | 'rsa-pkcs'
   | 'rsa-oaep'
+  /** Hashes the data with SHA-256, and signs it. Parameter: `pss`. */
+  | 'rsa-pss'
   /** RFC 3394. */
   | 'aes-kw'
   /** RFC 5649. */
@@ -102,6 +104,7 @@ export const OPERATION_KEY_TYPE: Readonly<Record<MechanismOperation, readonly nu
   hmac: [CKK.GENERIC_SECRET, ...HMAC_KEY_TYPES],
   'rsa-pkcs': [CKK.RSA],
   'rsa-oaep': [CKK.RSA],
+  'rsa-pss': [CKK.RSA],
   'aes-kw': [CKK.AES],
   'aes-kwp': [CKK.AES],
   'aes-kw-pkcs5': [CKK.AES],
@@ -139,6 +142,7 @@ export const GENERIC_MECHANISMS: readonly MechanismRow[] = [
     ...row(CKM.RSA_PKCS_OAEP, 'rsa-oaep', RSA, CIPHER | KEY_WRAP),
     oaep: { hashes: [CKM.SHA_1, CKM.SHA256, CKM.SHA384, CKM.SHA512] },
   },
+  row(CKM.SHA256_RSA_PKCS_PSS, 'rsa-pss', RSA, MAC),
   row(CKM.EC_KEY_PAIR_GEN, 'ec-key-pair-gen', [256, 521], F.GENERATE_KEY_PAIR),
   row(CKM.GENERIC_SECRET_KEY_GEN, 'generic-key-gen', [1, 1024], F.GENERATE),
   row(CKM.AES_KEY_GEN, 'aes-key-gen', AES, F.GENERATE),

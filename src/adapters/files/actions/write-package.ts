@@ -51,8 +51,9 @@ const input = object({
   data: required(artifact('the source key, wrapped under the wrapping key')),
   'signature-padding': optional({
     kind: 'enum',
-    values: SIGNATURE_PADDINGS,
-    description: 'for RSA keys that sign in Google Cloud, which fixes the padding at the import. Default: pss',
+    values: ['auto', ...SIGNATURE_PADDINGS],
+    description:
+      'for RSA keys that sign in Google Cloud, which fixes the padding at the import. Default: auto, which is pkcs1 for a key that allows only that, and otherwise pss',
   }),
   'raw-aes': optional({
     kind: 'enum',

@@ -7,7 +7,8 @@
 import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
 import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
-import { isReadable, type KeyClass, type KeyRef } from '../../../primitives/keys/key-record.ts';
+import { isReadable, type KeyClass, type KeyRef, usesIn } from '../../../primitives/keys/key-record.ts';
+import { listedMechanisms, mechanismsLike, mustRefuseRawRsa } from '../../../primitives/keys/operation-limits.ts';
 import {
   HIDDEN,
   isAbility,
@@ -48,20 +49,42 @@ export interface RestrictedArrival {
 const statedRestrictions = (args: RestrictedArrival): Restrictions =>
   args['wrapped-key']?.payload?.restrictions ?? args.like?.record?.restrictions ?? {};
 
-/** CKM_RSA_PKCS both signs and decrypts, so only a key that does not sign can do without that mechanism. */
-const getsOnlyOaep = (args: RestrictedArrival): boolean =>
-  statedRestrictions(args)['oaep-only'] !== undefined && args.like?.record?.attributes.sign !== true;
+/** The list of mechanisms that stands for restrictions for which PKCS#11 has no attribute. */
+interface OwnList {
+  readonly mechanisms: string;
+  /** The words that `allow-lost` needs if the token cannot hold the list. Another mode or padding needs none. */
+  readonly words: readonly RestrictionName[];
+}
+
+function ownList(args: RestrictedArrival): OwnList | undefined {
+  const { like } = args;
+  const restrictions = statedRestrictions(args);
+  if (like === undefined || restrictions['allowed-mechanisms'] !== undefined) return undefined;
+  const key = { type: like.locator.type, restrictions };
+  const uses = usesIn({ ...like.record?.attributes, ...args.attributes });
+  const isOaepOnly = restrictions['oaep-only'] !== undefined;
+  const onlyOaep = isOaepOnly && !uses.includes('sign') ? `0x${CKM.RSA_PKCS_OAEP.toString(16)}` : undefined;
+  const mechanisms = mechanismsLike(key, uses) ?? onlyOaep;
+  if (mechanisms === undefined) return undefined;
+
+  // CKM_RSA_PKCS both signs and decrypts, so a key that signs with it decrypts PKCS#1 v1.5 too.
+  const keepsOaepOnly = isOaepOnly && !listedMechanisms({ 'allowed-mechanisms': mechanisms })?.includes(CKM.RSA_PKCS);
+  const words: RestrictionName[] = keepsOaepOnly ? ['oaep-only'] : [];
+  if (mustRefuseRawRsa(key)) words.push('allowed-mechanisms');
+  return { mechanisms, words };
+}
 
 /** Returns the restrictions of the source key, as attributes wherever PKCS#11 has one. */
 function sourceRestrictions(args: RestrictedArrival): Restrictions {
-  const { 'oaep-only': _oaepOnly, ...others } = statedRestrictions(args);
-  const oaep = `0x${CKM.RSA_PKCS_OAEP.toString(16)}`;
-  return getsOnlyOaep(args) ? { ...others, 'allowed-mechanisms': oaep } : statedRestrictions(args);
+  const list = ownList(args);
+  if (list === undefined) return statedRestrictions(args);
+  const others = withoutRestrictions(statedRestrictions(args), (name) => list.words.includes(name));
+  return { ...others, 'allowed-mechanisms': list.mechanisms };
 }
 
-/** Returns the word in `allow-lost` for one of the `sourceRestrictions`. */
-const wordFor = (name: RestrictionName, args: RestrictedArrival): RestrictionName =>
-  name === 'allowed-mechanisms' && getsOnlyOaep(args) ? 'oaep-only' : name;
+/** Returns the words in `allow-lost` for one of the `sourceRestrictions`. */
+const wordsFor = (name: RestrictionName, args: RestrictedArrival): readonly RestrictionName[] =>
+  (name === 'allowed-mechanisms' && ownList(args)?.words) || [name];
 
 /** A successor has new material, which nobody needs to read. */
 const losesReadability = ({ isGenerated }: KeyKind, args: RestrictedArrival): boolean =>
@@ -122,11 +145,15 @@ export async function restrictionFindings(
   if (hasOtherMechanisms(kind, args) && sourceRestrictions(args)['allowed-mechanisms'] !== undefined)
     lost.push('allowed-mechanisms');
   if (sourceRestrictions(args).destroyable !== undefined && becomesDeletable(args)) lost.push('destroyable');
+  const words = lost.flatMap((name) => wordsFor(name, args));
   const isUndeletable = restrictions.destroyable !== undefined && args['allow-undeletable'] !== true;
   return [
     ...lossFindings(
       {
-        ...withoutRestrictions(statedRestrictions(args), (name) => !lost.some((each) => wordFor(each, args) === name)),
+        ...withoutRestrictions(
+          { ...sourceRestrictions(args), ...statedRestrictions(args) },
+          (name) => !words.includes(name),
+        ),
         ...(losesReadability(kind, args) && { readable: 'true' }),
       },
       token.name,
@@ -183,9 +210,9 @@ export async function lostRestrictions(
   const allowed = allowedLosses(args['allow-lost']);
   const lost = ignored.length === 0 ? missing : await missingNames();
   for (const name of lost.filter(isKnown)) token.restrictionMemory.add(kind.class, name);
-  const words = lost.map((name) => wordFor(name, args));
+  const words = lost.flatMap((name) => wordsFor(name, args));
   return lost
-    .filter((name) => !allowed.has(wordFor(name, args)))
+    .filter((name) => wordsFor(name, args).some((word) => !allowed.has(word)))
     .map((name) => ({
       code: 'attribute-mismatch',
       message: `${token.name}: the new key lacks the restriction ${name} (${restrictions[name]}) of its source. To accept this, make a new plan with ${allowing(words, args['allow-lost'])}.`,

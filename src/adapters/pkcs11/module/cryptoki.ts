@@ -25,6 +25,7 @@ export interface AttributeReading {
  */
 export type MechanismParameter =
   | { readonly kind: 'oaep'; readonly hash: number; readonly mgf: number }
+  | { readonly kind: 'pss'; readonly hash: number; readonly mgf: number; readonly saltBytes: number }
   | { readonly kind: 'bytes'; readonly value: Uint8Array }
   | { readonly kind: 'ulong'; readonly value: number }
   /** ECDH with the point of another public key, without a key derivation function (CKD_NULL). */

@@ -62,6 +62,7 @@ function mechanismFields({ type, parameter }: Mechanism): TraceFields {
     case undefined:
       return { mechanism };
     case 'oaep':
+    case 'pss':
       return { mechanism, hash: mechanismName(parameter.hash), mgf: mgfName(parameter.mgf) };
     case 'ulong':
       return { mechanism, parameter: parameter.value };

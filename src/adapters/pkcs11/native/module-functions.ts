@@ -253,6 +253,8 @@ export class CallMemory {
         const oaep = this.ulongs(hash, mgf || CKG.MGF1_SHA1, SOURCE_DATA_SPECIFIED, 0, 0);
         return type === CKM.RSA_AES_KEY_WRAP ? this.ulongs(ONE_USE_KEY_BITS, oaep.address) : oaep;
       }
+      case 'pss':
+        return this.ulongs(parameter.hash, parameter.mgf, parameter.saltBytes);
       case 'bytes':
         return this.copy(parameter.value);
       case 'ulong':

@@ -16,6 +16,7 @@ import { withTrialKey } from '../probes/trial-key.ts';
 import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
 import { createSessionKey, unwrapSessionKey } from './session-keys.ts';
+import { cryptBlocks } from './single-blocks.ts';
 
 const ECB: Readonly<Record<string, number>> = { aes: CKM.AES_ECB, des3: CKM.DES3_ECB };
 
@@ -32,7 +33,7 @@ export async function makeChallenge(
   return await nullIfRefused(async () => {
     if (kind === 'encrypt') {
       if (facts.attributes.encrypt !== true || ecb === undefined || !token.mechanisms.has(ecb)) return null;
-      return await pool.use((session) => module.encrypt(session, { type: ecb }, facts.handle, data));
+      return await cryptBlocks(token, facts, 'encrypt', ecb, data);
     }
     if (facts.attributes.wrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;
     if (token.abilities.sessionKeyWay === null) return null;
@@ -57,9 +58,7 @@ export async function answerChallenge(
   return await nullIfRefused(async () => {
     if (request.kind === 'encrypt') {
       if (facts.attributes.decrypt !== true || ecb === undefined || !token.mechanisms.has(ecb)) return null;
-      const opened = await pool.use((session) =>
-        module.decrypt(session, { type: ecb }, facts.handle, request.challenge),
-      );
+      const opened = await cryptBlocks(token, facts, 'decrypt', ecb, request.challenge);
       return Buffer.compare(opened, request.data) === 0;
     }
     if (facts.attributes.unwrap !== true || facts.type !== 'aes' || keyWrap === undefined) return null;

@@ -35,6 +35,7 @@ import { findSpki } from '../objects/public-half.ts';
 import type { Token } from '../token.ts';
 import { Answers, scopedState } from '../token-cache.ts';
 import { createSessionKey } from './session-keys.ts';
+import { cryptBlocks } from './single-blocks.ts';
 
 const ECB: Readonly<Record<string, number>> = { aes: CKM.AES_ECB, des3: CKM.DES3_ECB };
 const MAC: Readonly<Record<string, number>> = {
@@ -251,9 +252,9 @@ async function runMethod(token: Token, facts: KeyFacts, method: KeyUse, type: nu
   const { module, pool } = token;
   switch (method) {
     case 'encrypt-ecb':
-      return await pool.use((session) => module.encrypt(session, { type }, facts.handle, PROBE_BLOCKS));
+      return await cryptBlocks(token, facts, 'encrypt', type, PROBE_BLOCKS);
     case 'decrypt-ecb':
-      return await pool.use((session) => module.decrypt(session, { type }, facts.handle, PROBE_BLOCKS));
+      return await cryptBlocks(token, facts, 'decrypt', type, PROBE_BLOCKS);
     case 'mac':
       return await pool.use((session) => module.sign(session, { type }, facts.handle, PROBE_MESSAGE));
     case 'digest': {
@@ -293,7 +294,7 @@ export async function checkAndFingerprint(
   const zero = zeroBlock(facts);
   const data = Buffer.concat([zero, PROBE_BLOCKS]);
   try {
-    const bytes = await token.pool.use((session) => token.module.encrypt(session, { type }, facts.handle, data));
+    const bytes = await cryptBlocks(token, facts, 'encrypt', type, data);
     provenUses(token).add(`${facts.type}/${method}`);
     const fingerprint = fingerprintOf(method, salt, bytes.subarray(zero.length));
     if (results !== undefined) results[method] = hexOf(bytes.subarray(zero.length));
@@ -326,9 +327,7 @@ export async function checkValue(token: Token, facts: KeyFacts): Promise<string 
   if (known !== undefined) return known;
   const zero = zeroBlock(facts);
   try {
-    return takeCheckValue(
-      await token.pool.use((session) => token.module.encrypt(session, { type }, facts.handle, zero)),
-    );
+    return takeCheckValue(await cryptBlocks(token, facts, 'encrypt', type, zero));
   } catch (error) {
     if (isUnable(error)) return await token.shownCheckValue(facts);
     throw error;

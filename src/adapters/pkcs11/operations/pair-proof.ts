@@ -17,6 +17,7 @@ import {
 } from 'node:crypto';
 import { PROBE_BLOCKS } from '../../../primitives/keys/fingerprint.ts';
 import { newKeyPair } from '../../../primitives/keys/new-key-pair.ts';
+import { onlySignaturePadding } from '../../../primitives/keys/operation-limits.ts';
 import { ulongAttribute } from '../module/attribute-codec.ts';
 import { isRefusal } from '../module/ckr-errors.ts';
 import { CKA, CKM, CKR } from '../module/constants.ts';
@@ -30,7 +31,7 @@ import type { Token } from '../token.ts';
 import { isProbeRefused } from './fingerprints.ts';
 import { derive, refusesPlainEcdh, SESSION_KEY, SESSION_KEY_BYTES } from './key-agreement.ts';
 import { withSessionCopy } from './session-copy.ts';
-import { canSign, signRandomData } from './signature.ts';
+import { canSign, signRandomData, signWithPss } from './signature.ts';
 import { needsLength } from './unwrap.ts';
 
 /**
@@ -135,9 +136,15 @@ const WRONG_KEY: ReadonlySet<number> = new Set([CKR.ENCRYPTED_DATA_INVALID, CKR.
 
 type PairTest = (token: Token, key: KeyFacts, publicKey: KeyObject) => Promise<boolean | null>;
 
-const bySignature: PairTest = async (token, { handle, type, bits, attributes }, publicKey) => {
+const bySignature: PairTest = async (token, key, publicKey) => {
+  const { handle, type, bits, attributes } = key;
   const isEdwards = publicKey.asymmetricKeyType?.startsWith('ed') === true;
   if (attributes.sign !== true || (type === 'other' && !isEdwards)) return null;
+  if (onlySignaturePadding(key) === 'pss') {
+    const message = randomBytes(32);
+    const padded = { key: publicKey, padding: constants.RSA_PKCS1_PSS_PADDING };
+    return verify('sha256', message, padded, await signWithPss(token, handle, message));
+  }
   const { data, hash, signature } = await signRandomData(token, { handle, type, bits });
   return verify(isEdwards ? null : hash, data, { key: publicKey, dsaEncoding: 'ieee-p1363' }, signature);
 };

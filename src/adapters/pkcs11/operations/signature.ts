@@ -5,7 +5,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import type { SignatureHash } from '../../../primitives/formats/certificates/x509-parts.ts';
 import type { EcdsaSignature } from '../../../primitives/keys/public-key-recovery.ts';
-import { CKF_MECHANISM, CKM } from '../module/constants.ts';
+import { CKF_MECHANISM, CKG, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import { firstAnswer } from '../module/optional-calls.ts';
 import type { KeyFacts } from '../objects/key-facts.ts';
@@ -67,6 +67,16 @@ export async function sign(
         use(mechanism, input),
   );
   return await firstAnswer(token, `sign ${type} with ${hash}`, ways);
+}
+
+const PSS = { kind: 'pss', hash: CKM.SHA256, mgf: CKG.MGF1_SHA256, saltBytes: 32 } as const;
+
+/** For RSA keys that refuse PKCS#1 v1.5. The hash is SHA-256, and the salt is equally long. Throws CryptokiError. */
+export function signWithPss(token: Token, handle: Handle, data: Uint8Array): Promise<Uint8Array> {
+  const use = (type: number, input: Uint8Array) => () =>
+    token.pool.use((session) => token.module.sign(session, { type, parameter: PSS }, handle, input));
+  const digest = createHash('sha256').update(data).digest();
+  return firstAnswer(token, 'sign rsa with pss', [use(CKM.SHA256_RSA_PKCS_PSS, data), use(CKM.RSA_PKCS_PSS, digest)]);
 }
 
 /** Signs random data. Some devices and keys allow only SHA-256 on every curve. Throws CryptokiError. */

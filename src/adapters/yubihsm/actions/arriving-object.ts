@@ -10,7 +10,7 @@ import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { inheritedDomains } from '../objects/inheritance.ts';
 import { AES_ALGORITHM, algorithmOfCurve, CURVE_ALGORITHM, RSA_ALGORITHM } from '../objects/key-model.ts';
 import type { ObjectRequest } from '../objects/request-checks.ts';
-import { capabilitiesFor, inheritedCapabilities, rightsFromText } from '../objects/rights.ts';
+import { capabilitiesFor, grantable, inheritedCapabilities, rightsFromText } from '../objects/rights.ts';
 import { ALGORITHM } from '../wire/algorithms.ts';
 import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
 import { objectIdOf } from '../wire/object-names.ts';
@@ -48,7 +48,7 @@ export function arrivingObject(hsm: YubiHsm, args: ArrivingArguments): ArrivingO
     algorithm: algorithmFor(args),
     label: args.label === undefined ? locator.label : labelHex(args.label),
     domains: inheritedDomains(hsm, args),
-    capabilities: rights?.capabilities ?? null,
+    capabilities: rights === null ? null : grantable(rights.capabilities, hsm.authority.delegated),
     id: objectIdOf(args.id ?? (args['new-id'] === true ? '' : locator.id)),
     missingUses: rights?.missingUses ?? [],
   };

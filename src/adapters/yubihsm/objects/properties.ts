@@ -8,7 +8,7 @@ import { type Property, type PropertyRow, restrictionsBy } from '../../../device
 import type { KeyType, Usage } from '../../../primitives/keys/key-record.ts';
 import type { Restrictions } from '../../../primitives/keys/restrictions.ts';
 import { isEd25519, isRsa } from '../wire/algorithms.ts';
-import { type CapabilityName, capabilityMask, capabilityNames } from '../wire/capabilities.ts';
+import { type CapabilityName, capabilityMask, capabilityNames, withoutFiller } from '../wire/capabilities.ts';
 import { domainsText, OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
 
 /** The kinds of keys that the commands of the device tell apart. `other` is Ed25519, as in key records. */
@@ -20,7 +20,7 @@ type Row = PropertyRow & {
   readonly on?: readonly Holder[];
 };
 
-/** Other devices have no limit to some modes or signature paddings. Such a limit is harmless. */
+/** src/primitives/keys/operation-limits.ts says how a limit to some modes or paddings arrives. */
 const gives = (use: Usage, ...on: readonly Holder[]): Row => ({ arrives: `as the use ${use}`, use, on });
 
 /** Beside a capability to sign any message, such a capability limits nothing, and is harmless. */
@@ -87,7 +87,7 @@ const CAPABILITIES: Readonly<Record<CapabilityName, Row>> = {
   'reset-device': OF_LOGINS,
 };
 
-/** The words `domains` and `capabilities` count only on another YubiHSM, and are harmless elsewhere. */
+/** The words `domains` and `capabilities` count only on another YubiHSM. */
 export const YUBIHSM_PROPERTIES: Readonly<Record<string, Row>> = {
   ...CAPABILITIES,
   'refusal of decrypt-pkcs': { loss: 'oaep-only' },
@@ -153,11 +153,11 @@ export function restrictionsOf(key: Key & { readonly domains: number; readonly d
   const effective = effectiveOn(key);
   const signing = effective.filter((name) => CAPABILITIES[name].use === 'sign');
   const wraps = effective.includes('export-wrapped') || effective.includes('import-wrapped');
-  const { delegated = 0n } = key;
+  const delegated = withoutFiller(key.delegated ?? 0n);
   const each = (row: string, texts: readonly string[]): readonly Property[] => texts.map((text) => [row, text]);
   const flag = (row: string, isSet: boolean): readonly Property[] => each(row, isSet ? ['true'] : []);
   const properties = [
-    ...capabilityNames(key.capabilities).filter((name) => YUBIHSM_PROPERTIES[name] !== ONE_PURPOSE),
+    ...capabilityNames(withoutFiller(key.capabilities)).filter((name) => YUBIHSM_PROPERTIES[name] !== ONE_PURPOSE),
     ...(signing.every((name) => CAPABILITIES[name] === ONE_PURPOSE) ? signing : []),
     ...flag('refusal of decrypt-pkcs', effective.includes('decrypt-oaep') && !effective.includes('decrypt-pkcs')),
     ...each('domain', domainsText(key.domains).split(',')),

@@ -9,7 +9,8 @@ import {
   kebabName,
   USAGE_ATTRIBUTES,
 } from '../../../primitives/keys/key-record.ts';
-import { type CapabilityName, capabilityMask } from '../wire/capabilities.ts';
+import { withheldOperations } from '../../../primitives/keys/operation-limits.ts';
+import { type CapabilityName, capabilityMask, fillerBits, isCapabilityName } from '../wire/capabilities.ts';
 import { OBJECT_TYPE, type ObjectInfo } from '../wire/objects.ts';
 import { capabilitiesOfUse, maskOfUse } from './properties.ts';
 
@@ -39,6 +40,10 @@ export function rightsFromText(text: string | undefined): ObjectRights | undefin
   const rights = { capabilities: BigInt(`0x${capabilities}`), domains: Number.parseInt(domains, 16) };
   return delegated === undefined ? rights : { ...rights, delegated: BigInt(`0x${delegated}`) };
 }
+
+/** Leaves out the bits without a meaning, unless a login that delegates `delegated` can give them to a new key. */
+export const grantable = (mask: bigint, delegated: bigint): bigint =>
+  fillerBits(delegated) === 0n ? mask & ~fillerBits(mask) : mask;
 
 /** The usage of new keys if the playbook does not set it. */
 export const USUAL: Readonly<Partial<Record<KeyType, KeyAttributes>>> = {
@@ -71,7 +76,8 @@ export function capabilitiesFor(
   }
   if (attributes.wrapWithTrusted === true) lacking.push(kebabName('wrapWithTrusted'));
   const refused = old?.restrictions?.['oaep-only'] === undefined ? 0n : capabilityMask(['decrypt-pkcs']);
-  return { capabilities: capabilityMask(names) & ~refused, lacking };
+  const withheld = withheldOperations({ type, restrictions: old?.restrictions }).filter(isCapabilityName);
+  return { capabilities: capabilityMask(names) & ~refused & ~capabilityMask(withheld), lacking };
 }
 
 /**

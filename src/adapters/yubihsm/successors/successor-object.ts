@@ -16,7 +16,13 @@ import {
   WRAP_ALGORITHM,
 } from '../objects/key-model.ts';
 import type { ObjectRequest } from '../objects/request-checks.ts';
-import { capabilitiesFor, inheritedCapabilities, type ObjectRights, rightsFromText } from '../objects/rights.ts';
+import {
+  capabilitiesFor,
+  grantable,
+  inheritedCapabilities,
+  type ObjectRights,
+  rightsFromText,
+} from '../objects/rights.ts';
 import { objectIdOf } from '../wire/object-names.ts';
 import { domainsText, OBJECT_TYPE, ORIGIN } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
@@ -91,7 +97,7 @@ export function successorObject(hsm: YubiHsm, args: Replaced, wanted: Described 
   const id = keptId(args.like);
   if (id === undefined && locator.label === '')
     return 'has neither a label nor an id of four hex digits, so nobody could find its successor; give it one with the column new-label or new-id in a list of keys';
-  const capabilities = capabilitiesOf(wanted, args, old);
+  const capabilities = grantable(capabilitiesOf(wanted, args, old), hsm.authority.delegated);
   const attributes = attributesOf({ info: { ...kind, capabilities, origin: ORIGIN.generated }, isHalf: false });
   const described = { ...kindOf(kind), attributes };
   const uses = usesIn(wanted.attributes).filter((use) => !impossibleUses(described).includes(use));
@@ -111,7 +117,7 @@ export function successorObject(hsm: YubiHsm, args: Replaced, wanted: Described 
     label: locator.label,
     domains,
     capabilities,
-    ...(old?.delegated !== undefined && { delegated: old.delegated }),
+    ...(old?.delegated !== undefined && { delegated: grantable(old.delegated, hsm.authority.delegated) }),
     described,
     lost: uses.filter((use) => attributes[use] !== true),
     notes: notes.filter((each) => each !== false),

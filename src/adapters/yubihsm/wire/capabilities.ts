@@ -74,6 +74,16 @@ const BITS: ReadonlyMap<string, bigint> = new Map(NAMES.map((name, bit) => [name
 /** All capabilities that have a name. The factory's authentication key also has the other bits. */
 export const ALL_CAPABILITIES: bigint = (1n << BigInt(NAMES.length)) - 1n;
 
+const UNNAMED_BITS: bigint = ((1n << 64n) - 1n) & ~ALL_CAPABILITIES;
+
+/**
+ * Returns the bits that a mask has only because somebody has asked for `all`, which sets all 64 bits
+ * (Yubico/yubihsm-shell, lib/yubihsm.c). A mask with only some unnamed bits may come from newer firmware.
+ */
+export const fillerBits = (mask: bigint): bigint => ((mask & UNNAMED_BITS) === UNNAMED_BITS ? UNNAMED_BITS : 0n);
+
+export const withoutFiller = (mask: bigint): bigint => mask & ~fillerBits(mask);
+
 export function isCapabilityName(name: string): name is CapabilityName {
   return BITS.has(name);
 }

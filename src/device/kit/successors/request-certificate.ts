@@ -4,7 +4,7 @@
  * playbook. An existing file stays as it is, unless it is an outdated CSR of this key and `rewrite` is set.
  */
 
-import { createPublicKey, verify } from 'node:crypto';
+import { constants, createPublicKey, verify } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { certificateFields } from '../../../primitives/formats/certificates/certificate-fields.ts';
@@ -61,6 +61,8 @@ export interface SigningKey {
    * after the other.
    */
   sign(data: Uint8Array, hash: SignatureHash): Promise<Uint8Array>;
+  /** True if `sign` uses RSA-PSS with SHA-256 and a salt of 32 bytes, because the key refuses PKCS#1 v1.5. */
+  readonly isPss?: boolean;
   /** True if the device has a certificate of the key. Absent: it stores none. */
   isCertified?(): Promise<boolean>;
 }
@@ -143,16 +145,18 @@ async function signedBy(key: SigningKey, toSign: Uint8Array): Promise<string | n
     throw new KeyferryError('capability-missing', `keyferry writes no CSR for a key of the type ${type}.`);
   const hash = HASHES[publicKey.asymmetricKeyDetails?.namedCurve ?? ''] ?? 'sha256';
   const signature = await key.sign(toSign, hash);
+  const { isPss } = key;
+  const padding = isPss ? constants.RSA_PKCS1_PSS_PADDING : undefined;
   const holds = (dsaEncoding: 'der' | 'ieee-p1363'): boolean => {
     try {
-      return verify(type === 'ed25519' ? null : hash, toSign, { key: publicKey, dsaEncoding }, signature);
+      return verify(type === 'ed25519' ? null : hash, toSign, { key: publicKey, dsaEncoding, padding }, signature);
     } catch {
       // Node.js throws for r and s of another length.
       return false;
     }
   };
   const isDer = holds('der');
-  return isDer || holds('ieee-p1363') ? signedRequest(toSign, { type, hash, signature, isDer }) : null;
+  return isDer || holds('ieee-p1363') ? signedRequest(toSign, { type, hash, signature, isDer, isPss }) : null;
 }
 
 const LAST_PURPOSES =

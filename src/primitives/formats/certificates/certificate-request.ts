@@ -3,7 +3,7 @@
  * only puts together the bytes around the signature. The subject and the extensions come from the certificate of an
  * older key, or from text.
  */
-import { createPublicKey, verify } from 'node:crypto';
+import { constants, createPublicKey, verify } from 'node:crypto';
 import { isIP } from 'node:net';
 import { contentOf, derElement, derInteger, elementsOf, TAG } from '../../encoding/der.ts';
 import { pemBlock } from '../../encoding/pem.ts';
@@ -12,7 +12,7 @@ import type { KeyAttributes } from '../../keys/key-record.ts';
 import { certificateFields } from './certificate-fields.ts';
 import { COPIED, isCopied } from './extensions.ts';
 import { nameFromText } from './name-text.ts';
-import { extension, hex, oid, type Signature, usageExtension, withSignature } from './x509-parts.ts';
+import { extension, hex, isPssAlgorithm, oid, type Signature, usageExtension, withSignature } from './x509-parts.ts';
 
 /** Says for whom the new certificate is requested, and what it should allow. */
 export interface RequestedIdentity {
@@ -136,12 +136,13 @@ export function readRequestInfo(info: Uint8Array): RequestInfo {
 
 /** Returns CertificationRequestInfo (DER), or null unless the key in the request has signed it. */
 export function verifiedRequestInfo(pem: string): Uint8Array | null {
-  const [info, , signature] = partsOfRequest(pem);
-  if (info === undefined || signature === undefined) return null;
+  const [info, algorithm, signature] = partsOfRequest(pem);
+  if (info === undefined || algorithm === undefined || signature === undefined) return null;
   try {
     const key = createPublicKey({ key: Buffer.from(readRequestInfo(info).spki), format: 'der', type: 'spki' });
     const hashes = key.asymmetricKeyType === 'ed25519' ? [null] : ['sha256', 'sha384', 'sha512'];
-    return hashes.some((hash) => verify(hash, info, key, contentOf(signature).subarray(1))) ? info : null;
+    const padding = isPssAlgorithm(algorithm) ? constants.RSA_PKCS1_PSS_PADDING : undefined;
+    return hashes.some((hash) => verify(hash, info, { key, padding }, contentOf(signature).subarray(1))) ? info : null;
   } catch {
     // Node.js throws for a malformed key or signature.
     return null;

@@ -42,15 +42,29 @@ export interface Signature {
   readonly signature: Uint8Array;
   /** True if an ECDSA signature is DER instead. */
   readonly isDer?: boolean;
+  /** True for RSA-PSS with SHA-256 and a salt of 32 bytes. */
+  readonly isPss?: boolean | undefined;
 }
 
+/** RSASSA-PSS with SHA-256, MGF1 with SHA-256, and a salt of 32 bytes (RFC 4055 §3.1). */
+function pssAlgorithm(): Uint8Array {
+  const sha256 = derElement(TAG.SEQUENCE, oid('608648016503040201'), derElement(TAG.NULL));
+  const mgf1 = derElement(TAG.SEQUENCE, oid('2a864886f70d010108'), sha256);
+  const parameters = [sha256, mgf1, derInteger(Uint8Array.of(32))].map((value, at) => derElement(0xa0 + at, value));
+  return derElement(TAG.SEQUENCE, oid('2a864886f70d01010a'), derElement(TAG.SEQUENCE, ...parameters));
+}
+
+export const isPssAlgorithm = (algorithm: Uint8Array): boolean => Buffer.compare(algorithm, pssAlgorithm()) === 0;
+
 /** AlgorithmIdentifier (DER) of a signature. */
-export const signatureAlgorithm = ({ type, hash }: Omit<Signature, 'signature'>): Uint8Array =>
-  derElement(
+export function signatureAlgorithm({ type, hash, isPss }: Omit<Signature, 'signature'>): Uint8Array {
+  if (isPss) return pssAlgorithm();
+  return derElement(
     TAG.SEQUENCE,
     oid(type === 'ed25519' ? ED25519 : SIGNATURES[type][hash]),
     ...(type === 'rsa' ? [derElement(TAG.NULL)] : []),
   );
+}
 
 /** Returns DER of the signed content, the algorithm and the signature. Requests and certificates have this form. */
 export function withSignature(toSign: Uint8Array, signed: Signature): Uint8Array {

@@ -7,6 +7,7 @@
 
 import { quoted } from '../../encoding/shell-word.ts';
 import type { KeyRef } from '../../keys/key-record.ts';
+import { onlySignaturePadding } from '../../keys/operation-limits.ts';
 import { modulusBits, rsaFromSpki, spkiFromPem } from '../../keys/public-key.ts';
 import { azure } from './azure.ts';
 import { nameFitting } from './cloud-key-name.ts';
@@ -52,24 +53,25 @@ export function cloudTarget(args: Readonly<Record<string, unknown>>, wrappingKey
     destination,
     mechanism,
     like,
-    'signature-padding': padding = 'pss',
+    'signature-padding': padding = 'auto',
     'raw-aes': rawAes,
     'allow-rotation': allowsRotation = true,
   } = args as Pick<CloudTarget, 'service' | 'destination' | 'mechanism'> & {
     like: KeyRef;
-    'signature-padding'?: CloudTarget['padding'];
+    'signature-padding'?: CloudTarget['padding'] | 'auto';
     'raw-aes'?: CloudTarget['rawAes'];
     'allow-rotation'?: boolean;
   };
   const { class: keyClass, type } = like.locator;
-  const { bits = 0, curve, algorithm, attributes } = like.record ?? {};
+  const { bits = 0, curve, algorithm, attributes, restrictions } = like.record ?? {};
+  const ownPadding = onlySignaturePadding({ type, restrictions });
   return {
     service,
     destination,
     mechanism,
     wrappingKeyBits: modulusBits(rsaFromSpki(spkiFromPem(wrappingKey)).modulus),
     payload: { class: keyClass, type, bits, curve, algorithm, usage: attributes },
-    padding,
+    padding: padding === 'auto' ? (ownPadding ?? 'pss') : padding,
     rawAes,
     allowsRotation,
   };
