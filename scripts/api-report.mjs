@@ -9,7 +9,13 @@ const entries = Object.entries(JSON.parse(readFileSync(manifest, 'utf8')).export
 const silent = { logLevel: 'none' };
 
 for (const [name, { types }] of entries) {
-  const compilerOptions = { module: 'nodenext', target: 'es2023', strict: true, types: name === '.' ? [] : ['node'] };
+  const compilerOptions = {
+    module: 'nodenext',
+    target: 'es2023',
+    strict: true,
+    skipDefaultLibCheck: true,
+    types: name === '.' ? [] : ['node'],
+  };
   const configObject = {
     projectFolder: root,
     mainEntryPointFilePath: join(root, types),

@@ -64,6 +64,7 @@ const checks = [
   ...PROGRAMS.map(requireProgram),
   ...(process.argv.includes('--modules') ? MODULE_PROGRAMS.map(requireProgram) : []),
   ...(process.argv.includes('--applications') ? APPLICATION_PROGRAMS.map(requireProgram) : []),
-  requirePackage('koffi', (koffi) => koffi.load(null)),
+  // CI installs the programs while npm is still installing the packages.
+  process.argv.includes('--without-packages') || requirePackage('koffi', (koffi) => koffi.load(null)),
 ];
 process.exitCode = checks.every(Boolean) ? 0 : 1;

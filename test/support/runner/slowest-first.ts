@@ -4,12 +4,13 @@
  */
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** The ends of paths. `.ci/run` prints the time of each file: add a file that takes more than a minute. */
+/** The ends of paths. `.ci/run` prints the time of each file: add one that takes a minute, or is slow and has few lines. */
 const SLOWEST = [
   '.night.test.ts',
   '.soak.test.ts',
   ...[
     'sequences/pinned',
+    'sequences/names/pinned',
     'recovery/crashes',
     'manual/commands',
     // This file is slow only at full size.
@@ -31,6 +32,18 @@ const SLOWEST = [
     'cli/moved-project',
     'cli/whole-migration',
     'cli/judged-certificates',
+    'cli/ways-into-a-run',
+    'integration/properties/pkcs11-attributes',
+    'cli/decisions',
+    'cli/manifest-needs',
+    'property/file-life',
+    'recovery/playbook-trials',
+    'recovery/lost-keys',
+    'recovery/lost-target',
+    'recovery/failing-reads',
+    'recovery/kms-rotated-proof',
+    'sequences/dead-ends',
+    'conformance/kms',
   ].map((name) => `/${name}.long.test.ts`),
 ];
 
