@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
+import { soakTest } from '../support/runner/sizes.ts';
 
 const LISTS = 'keys: keys.csv\nleave: leave.csv\ninputs: { wrapping_bits: 2048 }';
 const QUORUM = 'approval: { quorum: 2 }';
@@ -141,7 +142,7 @@ test('an empty token cannot go in the name of an old device that is still needed
   expect([code, stderr]).toEqual([2, expect.stringMatching(/source shows no object.*still needed/s)]);
 });
 
-test('a second old device can go under the name of a first one that is still needed', async () => {
+soakTest('a second old device can go under the name of a first one that is still needed', async () => {
   const fixture = await twoKeys('');
   await fixture.json(5, 'check');
   swapDevices(fixture, 'source', 'spare');
@@ -186,14 +187,14 @@ test('retire takes the copies only with consent if from and to are swapped', asy
   expect(await step('--dry-run')).toMatch(/2 keys will stop/);
 });
 
-test('migrate says how to finish a run whose device was renamed', async () => {
+soakTest('migrate says how to finish a run whose device was renamed', async () => {
   const fixture = await signedMove();
   for (const file of ['devices.yaml', 'migration.yaml'])
     fixture.write(file, readFileSync(join(fixture.dir, file), 'utf8').replace(/(?<= )source(?=:|$)/m, 'luna'));
   expect((await fixture.keyferry('migrate', '--yes')).stderr).toMatch(/no device source.*their former names/s);
 });
 
-test('the screens say what to do if the data was copied to another folder', async () => {
+soakTest('the screens say what to do if the data was copied to another folder', async () => {
   const fixture = new MigrationFixture();
   const describe = (folder: string): void =>
     fixture.describe(`data: ${folder}/files.csv\ninputs: { elsewhere: "nothing, says Anna" }`);

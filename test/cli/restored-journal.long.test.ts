@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "nothing else, says Anna" }';
 const EDITED = INPUTS.replace(' }', ', allow_lost: end-date }');
@@ -47,10 +48,12 @@ async function objectsOn(fixture: MigrationFixture): Promise<object[]> {
   return keys.map((key) => ({ ...key, handle: undefined }));
 }
 
-describe.each([
-  ['key pairs', 'unwrap-key', 'rsa-2048'],
-  ['AES keys', 'unwrap-key', 'aes-256'],
-])('a restored run of %s', (_, action, type) => {
+describe.each(
+  everyNth(2, [
+    ['key pairs', 'unwrap-key', 'rsa-2048'],
+    ['AES keys', 'unwrap-key', 'aes-256'],
+  ]),
+)('a restored run of %s', (_, action, type) => {
   const restored = preparedOnce(async () => await restoredAfterStep1(await killedAt(action, { type })));
 
   test.each([

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { lastJson, startCli } from '../support/cli/built-cli.ts';
 import { PostgresServer } from '../support/hosts/postgres.ts';
 import { MigrationFixture, preparedOnce } from '../support/migration/migration-fixture.ts';
+import { everyNth } from '../support/runner/sizes.ts';
 
 const [FIRST, SECOND] = ['pay-0001', 'pay-0002'];
 const FILES = 'keys: keys.csv\nleave: leave.csv\ninputs: { wrapping_bits: 2048 }';
@@ -219,18 +220,22 @@ const MISTAKES: readonly (readonly [name: string, change: (fixture: MigrationFix
   ['a decision names no key', append('decisions: [{ keys: [pay-001], disposition: replace }]')],
 ];
 
-describe.each(WAYS)('$name', ({ take, isOfMigration }) => {
+// The soak tests cross every change with every way. In CI, each change takes a way, and each way meets each table.
+describe.each(WAYS.map((way, turn) => ({ ...way, turn })))('$name', ({ take, isOfMigration, turn }) => {
   test('moves both keys if nothing has changed', async () => {
     const [fixture, code] = await take(() => undefined);
     expect([await fixture.labels('target'), code]).toEqual([[FIRST, SECOND], 0]);
   });
 
-  test('makes no second copy if the target gets the material under another label', async () => {
-    const [fixture] = await take((each) => copyFirstAs(each, 'other'));
-    expect(await fixture.labels('target')).toEqual(['other', SECOND]);
-  });
+  test.each(everyNth(2, ['other'], turn))(
+    'makes no second copy if the target gets the material as "%s"',
+    async (label) => {
+      const [fixture] = await take((each) => copyFirstAs(each, label));
+      expect(await fixture.labels('target')).toEqual([label, SECOND]);
+    },
+  );
 
-  test.each([...OF_DEVICES, ...(isOfMigration ? OF_FILES : [])])(
+  test.each([...everyNth(4, OF_DEVICES, turn), ...(isOfMigration ? everyNth(4, OF_FILES, turn) : [])])(
     'drops the key, and reports no success, if %s',
     async (_, onTarget, change) => {
       const [fixture, code] = await take(change);
@@ -238,7 +243,7 @@ describe.each(WAYS)('$name', ({ take, isOfMigration }) => {
     },
   );
 
-  test.each(isOfMigration ? MISTAKES : [])('keeps all keys for later if %s', async (_, change) => {
+  test.each(isOfMigration ? everyNth(4, MISTAKES, turn) : [])('keeps all keys for later if %s', async (_, change) => {
     const files = new Map<string, string>();
     const [fixture, code] = await take((each) => {
       for (const name of ['migration.yaml', 'keys.csv', 'leave.csv']) files.set(name, textOf(each, name));

@@ -7,6 +7,7 @@ import { STATED } from '../support/files/listed-data.ts';
 import { MigrationFixture, preparedOnce, waits } from '../support/migration/migration-fixture.ts';
 import { signFile } from '../support/migration/sign-file.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const [FIRST, SECOND] = ['archive-0001', 'archive-0002'];
 const LISTS = 'keys: keys.csv\nleave: leave.csv';
@@ -73,11 +74,12 @@ const CHANGES: readonly (readonly [name: string, reason: string, staying: readon
   ],
 ];
 
+// In CI, each change meets one of the two commands.
 describe.each([
-  ['retire', () => ['retire', '--yes', '--step', '3', '--skip-wait']],
-  ['resume RUN', (run: string) => ['resume', run]],
-])('%s', (_, command) => {
-  test.each(CHANGES)('skips a key that %s', async (_, reason, staying, change) => {
+  ['retire', 0, () => ['retire', '--yes', '--step', '3', '--skip-wait']],
+  ['resume RUN', 1, (run: string) => ['resume', run]],
+])('%s', (_, turn, command) => {
+  test.each(everyNth(2, CHANGES, turn))('skips a key that %s', async (_, reason, staying, change) => {
     const fixture = await signed();
     const [{ run }] = (await fixture.json<{ runs: [{ run: string }] }>(0, 'runs')).runs;
     change(fixture);
@@ -88,11 +90,17 @@ describe.each([
     expect(await fixture.labels('source')).toEqual(staying);
   });
 
-  test.each([
-    ['has left', '', [FIRST, SECOND]],
-    ['has a new key', '  bert: { public-key: new.pem }\n', [FIRST, SECOND]],
-    ['has a new name', '  robert: { public-key: bert.pem }\n', []],
-  ])('counts only the keys in the devices file, if an approver %s', async (_, line, staying) => {
+  test.each(
+    everyNth(
+      2,
+      [
+        ['has left', '', [FIRST, SECOND]],
+        ['has a new key', '  bert: { public-key: new.pem }\n', [FIRST, SECOND]],
+        ['has a new name', '  robert: { public-key: bert.pem }\n', []],
+      ] as const,
+      turn,
+    ),
+  )('counts only the keys in the devices file, if an approver %s', async (_, line, staying) => {
     const fixture = await signed();
     const [{ run }] = (await fixture.json<{ runs: [{ run: string }] }>(0, 'runs')).runs;
     const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -119,7 +127,7 @@ test('check suggests no destruction while a key of the signed run is still neede
   expect((await fixture.keyferry('check')).stdout).toContain('Next: keyferry retire --step 3');
 });
 
-test('a rollback of step 2 does not count a destroyed key as switched off', async () => {
+soakTest('a rollback of step 2 does not count a destroyed key as switched off', async () => {
   const fixture = await signed();
   const [, stepTwo] = (await fixture.json<{ runs: { run: string }[] }>(0, 'runs')).runs;
   fixture.write('keys.csv', `label,wave\n${SECOND},1\n`);
@@ -128,7 +136,7 @@ test('a rollback of step 2 does not count a destroyed key as switched off', asyn
   expect(stdout).toContain('1 rolled back, 1 not rolled back');
 });
 
-test('no screen or page says that a destruction has skipped a key for being non-exportable', async () => {
+soakTest('no screen or page says that a destruction has skipped a key for being non-exportable', async () => {
   const fixture = await signed();
   fixture.describe(LISTS);
   await fixture.keyferry('resume');
@@ -138,7 +146,7 @@ test('no screen or page says that a destruction has skipped a key for being non-
   expect(page).not.toContain('"non-exportable"');
 });
 
-test('an approver whose key has left the devices file gets no text to sign', async () => {
+soakTest('an approver whose key has left the devices file gets no text to sign', async () => {
   const fixture = await switchedOff();
   await fixture.retire(4, 3, '--skip-wait');
   const asked = async (): Promise<readonly string[]> => {
@@ -153,7 +161,7 @@ test('an approver whose key has left the devices file gets no text to sign', asy
   expect(await asked()).toEqual(['anna', 'bert']);
 });
 
-test('approve does not suggest an approver whose key has left the devices file', async () => {
+soakTest('approve does not suggest an approver whose key has left the devices file', async () => {
   const fixture = await switchedOff();
   await fixture.retire(4, 3, '--skip-wait');
   fixture.write('devices.yaml', readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/ {2}bert:.*\n/, ''));

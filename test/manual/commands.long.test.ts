@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { sized } from '../support/runner/sizes.ts';
 import { isShown, replaceOutputs } from './output.ts';
 import { type PrintedCommand, stepsBefore, stepsOf, textOf } from './page.ts';
-import { FIXTURES } from './pages.ts';
+import { FIXTURES, ONLY_IN_SOAK } from './pages.ts';
 import { Reader } from './reader.ts';
 
 const IS_UPDATING = process.env.KEYFERRY_UPDATE_MANUAL === '1';
@@ -21,7 +21,9 @@ async function enterPracticeFolder(reader: Reader): Promise<void> {
   }
 }
 
-test.each(Object.entries(FIXTURES))('%s', async (page, fixture) => {
+const PAGES = Object.entries(FIXTURES).filter(([page]) => sized(IS_UPDATING || !ONLY_IN_SOAK.includes(page), true));
+
+test.each(PAGES)('%s', async (page, fixture) => {
   const reader = new Reader();
   reader.typesInstead.set('--trials 20', `--trials ${sized(1, 20)}`);
   if (textOf(page).includes(PRACTICE.link)) await enterPracticeFolder(reader);

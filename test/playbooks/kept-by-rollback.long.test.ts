@@ -22,6 +22,7 @@ import {
   WRAP,
   type WrittenStep,
 } from '../support/playbooks/own-move.ts';
+import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const generate = (label: string, more: object = {}, device = 'source'): WrittenStep => ({
   id: 'fresh',
@@ -169,7 +170,7 @@ async function keptBy(fixture: Fixture): Promise<Kept> {
   return kept;
 }
 
-test.each(ROWS)('%s', async (_, blocks, kept) => {
+test.each(everyNth(2, ROWS))('%s', async (_, blocks, kept) => {
   expect(await keptBy(await ownMove(blocks))).toEqual(kept);
 });
 
@@ -224,7 +225,7 @@ test.each<[string, Blocks, Parameters<typeof template>[0]]>([
   expect(await keptBy(fixture)).toEqual({ keys: 1 });
 });
 
-test('the screen, the page and the approvers have the sentences of the JSON', async () => {
+soakTest('the screen, the page and the approvers have the sentences of the JSON', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pay-', 2);
   const each = [{ ...RENAME, approval: { quorum: 2 } }, generate(LABEL)];

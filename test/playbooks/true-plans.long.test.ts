@@ -12,7 +12,7 @@ import { everyNth } from '../support/runner/sizes.ts';
 
 const RUNS = [PLAYBOOK_RUNS, RUNS_ON_KMS, RUNS_ON_VAULT, RUNS_ON_YUBIHSM].flatMap(Object.entries);
 
-test.each(everyNth(6, RUNS))(
+test.each(everyNth(12, RUNS))(
   '%s does what its plan shows (%#)',
   async (playbook, { prepare, args = [], secrets = [] }) => {
     const fixture = new PlaybookFixture();
@@ -51,7 +51,7 @@ function* mutants() {
   }
 }
 
-test.each(everyNth(6, [...mutants()]))(
+test.each(everyNth(12, [...mutants()]))(
   '%s: it is refused, fails without harm, or follows its plan',
   async (_how, playbook) => {
     const fixture = new PlaybookFixture();

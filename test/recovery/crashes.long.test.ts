@@ -45,7 +45,11 @@ const SECOND_KILL_EVERY = sized(13, 4);
  * mistyped password, and must not risk more logins. The test then does what the message says.
  */
 const LOST_TOKEN = 'end this run with keyferry cancel';
-const sample = imageSampler();
+const sampledKinds = new Set<string>();
+const sample = imageSampler(sampledKinds);
+/** The sample takes a known kind of image only if a run has no new kind, so a few of these are enough. */
+const mayBeSampled = (moment: number, kind: string): boolean =>
+  sized(!sampledKinds.has(kind) || moment % 6 === 0, true);
 
 it('every playbook has a row in PLAYBOOK_RUNS', () => {
   expect(Object.keys(PLAYBOOK_RUNS).sort()).toEqual([...playbooks].sort());
@@ -85,11 +89,11 @@ describe.each(CHOSEN_RUNS)('%s', (name, playbook, { prepare, args = [], secrets 
     const given = Array.isArray(found) ? found : args;
     const known = await printsIn(fixture);
     const run = () => fixture.finish(['run', playbook, ...ONE_BY_ONE, ...given, ...secrets], secrets);
-    const images = await filmed(fixture, run);
+    const images = await filmed(fixture, run, mayBeSampled);
     const expected = await endOf(fixture, known);
     expect(expected).toMatchObject({ state: 'done', summary: { failed: 0, pending: 0, needsAttention: 0 }, open: 0 });
     // A run that only reads writes less.
-    expect(images.length).toBeGreaterThan(5);
+    expect(images.length).toBeGreaterThan(sized(0, 5));
 
     let screen = '';
     const resume = async () => {
@@ -108,7 +112,7 @@ describe.each(CHOSEN_RUNS)('%s', (name, playbook, { prepare, args = [], secrets 
       restore(fixture, image);
       const isKilledAgain = KILLED_TWICE.includes(name) && index % SECOND_KILL_EVERY === 1;
       const nth = isKilledAgain ? 1 + ((index * 7919 + images.length) % 20) : 0;
-      const second = await filmed(fixture, resume, nth);
+      const second = await filmed(fixture, resume, (moment) => moment === nth);
       expect(await end(), `killed ${image.name}`).toEqual(expected);
       for (const again of second) {
         restore(fixture, again);
@@ -155,7 +159,7 @@ it('a cancel takes back the temporary usage of keys, whenever the run was killed
     fixture.finish(['run', 'rewrap-data-keys.yaml', ...ONE_BY_ONE, ...REWRAPPING]),
   );
   const changed = new Set<string>();
-  for (const image of everyNth(3, images)) {
+  for (const image of everyNth(5, images)) {
     restore(fixture, image);
     changed.add(JSON.stringify(await keys()));
     await fixture.keyferry('cancel', '--yes');

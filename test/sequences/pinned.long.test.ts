@@ -17,7 +17,8 @@ describe('sequences of commands and accidents', () => {
     expect((await player.play(sequence)).left).toBe(left);
   });
 
-  it.each(everyNth(6, [...PLANTED_FAULTS, ...DESTRUCTIONS, ...MIGRATION_FAULTS]))(
+  // These are the sequences that planted-faults.long.test.ts plays with their faults.
+  it.each(everyNth(16, [...PLANTED_FAULTS, ...DESTRUCTIONS, ...MIGRATION_FAULTS]))(
     'does not find that $name',
     async ({ sequence }) => {
       await expect(player.play(sequence)).resolves.toBeDefined();

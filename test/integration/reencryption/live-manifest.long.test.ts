@@ -7,6 +7,7 @@ import { createCipheriv } from 'node:crypto';
 import {
   appendFileSync,
   closeSync,
+  cpSync,
   existsSync,
   ftruncateSync,
   mkdirSync,
@@ -19,7 +20,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { ListedFileOwner } from '../../../src/adapters/files/listed/owner.ts';
 import { NO_RENAMES } from '../../../src/device/built-in/file-record.ts';
 import { lastJson } from '../../support/cli/built-cli.ts';
@@ -28,6 +29,7 @@ import type { EncryptedFiles } from '../../support/files/encrypted-files.ts';
 import { act } from '../../support/files/file-actions.ts';
 import { filesToReencrypt, PlaybookFixture } from '../../support/playbooks/playbook-fixture.ts';
 import { everyNth } from '../../support/runner/sizes.ts';
+import { folderOfFile } from '../../support/runner/test-folders.ts';
 
 const TEXT = Buffer.from('an invoice, with some text that is not random. '.repeat(4));
 const KEY = 'payments-0001';
@@ -122,13 +124,23 @@ async function withOldDescriptor(flags: string, use: (descriptor: number, text: 
 }
 
 describe('the update of a manifest', () => {
+  const prepared = folderOfFile();
+
+  // The runs store absolute paths, so each test gets the copy in the place of the first fixture.
   beforeEach(async () => {
+    if (readdirSync(prepared).length > 0) {
+      const { dir } = fixture;
+      cpSync(prepared, dir, { recursive: true, preserveTimestamps: true });
+      onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+      return restore(behind);
+    }
     await newFixture();
     await cutOver('file-a');
     await cutOver('file-b');
     const oldRow = /^file-b,.*\n/m.exec(textOf('files.csv'))?.[0] ?? '';
     writeFileSync(at(NEW), textOf(NEW).replace(/^file-b,.*\n/m, oldRow));
     behind = snapshot();
+    cpSync(fixture.dir, prepared, { recursive: true, preserveTimestamps: true });
   });
 
   /** An application that finds no manifest goes by the rows that it knows. */

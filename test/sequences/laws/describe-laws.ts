@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PostgresServer } from '../../support/hosts/postgres.ts';
-import { everyNth, soakTest } from '../../support/runner/sizes.ts';
+import { soakTest } from '../../support/runner/sizes.ts';
 import { Player } from '../player.ts';
 import { mistakesOf, requireCorrection, requireWithdrawal } from './corrections.ts';
 import { shuffled } from './covering-array.ts';
@@ -42,7 +42,8 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
       it('law 1: knowing less clears nothing', () =>
         requireNothingCleared(migration, (index + 1) * statesOfRow, tally));
 
-      it('law 2: another way gives the same end', () => requireSameEnd(migration));
+      // CI has this protection in cli/ways-into-a-run and in cli/saved-plan.
+      soakTest('law 2: another way gives the same end', () => requireSameEnd(migration));
 
       let plain: readonly string[] | undefined;
       // CI has these protections in cli/moved-project and in integration/several-computers/second-computer.
@@ -59,7 +60,8 @@ export function describeLaws(rows: readonly Row[], minStates: number): void {
         expect(await verdictsOf(migration, twoComputers(database.url()))).toEqual(plain);
       });
 
-      it.each(everyNth(2, FOLDERS))('law 3: a second migration ends in %s', (folder) =>
+      // CI has this protection in cli/second-migration.
+      soakTest.each(FOLDERS)('law 3: a second migration ends in %s', (folder) =>
         requireSecondMigration(migration, folder),
       );
 

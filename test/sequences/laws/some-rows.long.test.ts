@@ -1,4 +1,4 @@
-/** Plays one of the seeded rows under laws 1 to 4. The soak tests in this folder play all rows and laws. */
+/** Plays one of the seeded rows under laws 1 and 4. The soak tests in this folder play all rows and laws. */
 import { describeLaws } from './describe-laws.ts';
 import { ROWS } from './features.ts';
 

@@ -13,8 +13,45 @@ const pin = (name: string, job: NameSequence['job'], start: number, ...steps: re
   steps,
 });
 
-/** CI plays these. Direct tests cover the kinds of the others. */
+/** CI plays these, because no direct test protects against the same loss or wrong verdict. */
 export const IN_CI: readonly Pinned[] = [
+  pin('the YubiHSM is restored after a logged use', 'kms', 2, 'use source ec', 'check', 'restore source ec'),
+  pin(
+    'a backup from the middle of a run returns after step 1',
+    'copies',
+    1,
+    'backup 12',
+    'migrate',
+    'retire 1',
+    'input',
+    'revert',
+  ),
+  pin('step 2 is rolled back on a fast clock', 'statements', 3, 'clock 365 once', 'rollback retire'),
+  pin('an alias is taken after the loss of the state', 'kms', 1, 'foreign-label target ec', 'revert'),
+  pin(
+    'a pair in KMS gives its label away after the loss of the state',
+    'kms',
+    1,
+    'revert',
+    'swap source ec',
+    'relabel source ec',
+  ),
+  pin('an AES key in KMS is relabelled after the loss of the state', 'kms', 1, 'revert', 'relabel source aes'),
+  pin(
+    'a key of a restored YubiHSM gets a second name',
+    'kms',
+    1,
+    'restore source ec',
+    'check',
+    'second-name source ec',
+  ),
+];
+
+/**
+ * Each of these was a dead end, or CI has a direct test of its kind, as in gate/identity, gate/given-names,
+ * gate/renamed-keys, gate/wrong-clocks, gate/out-of-service and cli/shared-names.
+ */
+export const ONLY_IN_SOAK: readonly Pinned[] = [
   pin(
     'a restored run cannot finish a successor while the old key has another label',
     'successors',
@@ -59,19 +96,7 @@ export const IN_CI: readonly Pinned[] = [
     'wait',
     'retire 3',
   ),
-  pin('the YubiHSM is restored after a logged use', 'kms', 2, 'use source ec', 'check', 'restore source ec'),
-  pin(
-    'a backup from the middle of a run returns after step 1',
-    'copies',
-    1,
-    'backup 12',
-    'migrate',
-    'retire 1',
-    'input',
-    'revert',
-  ),
   pin('a foreign key takes the label of a copy', 'copies', 2, 'rotate target aes'),
-  pin('step 2 is rolled back on a fast clock', 'statements', 3, 'clock 365 once', 'rollback retire'),
   pin(
     'a key is relabelled after a move on a fast clock',
     'statements',
@@ -94,24 +119,6 @@ export const IN_CI: readonly Pinned[] = [
     ),
     hasTwoComputers: true,
   },
-  pin('an alias is taken after the loss of the state', 'kms', 1, 'foreign-label target ec', 'revert'),
-  pin(
-    'a pair in KMS gives its label away after the loss of the state',
-    'kms',
-    1,
-    'revert',
-    'swap source ec',
-    'relabel source ec',
-  ),
-  pin('an AES key in KMS is relabelled after the loss of the state', 'kms', 1, 'revert', 'relabel source aes'),
-  pin(
-    'a key of a restored YubiHSM gets a second name',
-    'kms',
-    1,
-    'restore source ec',
-    'check',
-    'second-name source ec',
-  ),
   pin(
     'a key in KMS gets a second name, and a new key takes its first',
     'kms',
@@ -119,9 +126,6 @@ export const IN_CI: readonly Pinned[] = [
     'second-name source ec',
     'regenerate source ec',
   ),
-];
-
-export const ONLY_IN_SOAK: readonly Pinned[] = [
   {
     ...pin(
       'the copy of a key with a second name is relabelled',

@@ -44,12 +44,12 @@ const versionOf = (dir: string): string =>
 /**
  * Runs commands in this process, and copies the folder after each change of an operator's file and after each commit of
  * a journal. Before a commit only a call to a device can have changed something, so there is another copy if the commit
- * holds the outcome of a call. With `nth` there is at most one copy: the nth one, or none for 0.
+ * holds the outcome of a call. `isWanted` can leave out copies, each of which starts a process. The first moment is 1.
  */
 export async function filmed(
   { dir }: { readonly dir: string },
   commands: () => Promise<unknown>,
-  nth?: number,
+  isWanted: (moment: number, kind: string) => boolean = () => true,
 ): Promise<readonly Image[]> {
   const taken: Image[] = [];
   let moments = 0;
@@ -57,7 +57,7 @@ export async function filmed(
   const take = (name: string, kind: string): void => {
     moments += 1;
     version = versionOf(dir);
-    if (nth !== undefined && nth !== moments) return;
+    if (!isWanted(moments, kind)) return;
     images += 1;
     const path = `${dir}-${images}`;
     onTestFinished(() => rmSync(path, { recursive: true, force: true }));
@@ -113,8 +113,7 @@ export async function filmed(
  * Returns a function that chooses some images of a run: one of each kind that no earlier sample had, or else a random
  * one. The samples together have every kind. The same runs in the same order give the same samples.
  */
-export function imageSampler(): (all: readonly Image[]) => readonly Image[] {
-  const sampledKinds = new Set<string>();
+export function imageSampler(sampledKinds = new Set<string>()): (all: readonly Image[]) => readonly Image[] {
   return (all) => {
     const random = seededRandom(all.length);
     const shuffled = all.map((image) => ({ image, rank: random() })).sort((one, other) => one.rank - other.rank);
