@@ -101,7 +101,7 @@ export class Chains {
     return this.#links.filter((link) => !used.has(link)).map(({ name }) => name);
   }
 
-  /** Returns every certificate, with the keys that take it along. It is listed under the id of each key that owns it. */
+  /** Returns every certificate, with the keys that take it along. Each alias has an object of its own. */
   objects(keys: readonly HeldKey[]): readonly StoredObject[] {
     const takers = new Map<Link, string[]>();
     for (const key of keys) for (const link of this.#reachedFrom([key])) addTo(takers, link, key.id);
