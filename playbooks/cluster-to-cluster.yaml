@@ -16,7 +16,11 @@ devices:
 
 inputs:
   prefix: { type: string, description: moves the keys whose label begins with this text }
-  extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
+  extractable:
+    type: string
+    enum: [same, "true", "false"]
+    default: same
+    description: "same: the copy of an HSM's key is as exportable and readable as that key; true: every copy is exportable; false: no copy can ever be exported or read"
   keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date" }
   allow_undeletable: { type: boolean, default: false, description: "also copies keys that nobody can delete; nobody can delete the copy either" }
@@ -72,7 +76,8 @@ each:
       wrapped-key: "${{ steps.wrapped.data }}"
       unwrapping-key: "${{ steps.twin.key }}"
       like: "${{ key }}" # label, id, type and usage of the source key
-      attributes: { extractable: "${{ inputs.extractable }}" }
+      attributes: { extractable: "${{ inputs.extractable == 'true' }}" }
+      keep-protection: "${{ inputs.extractable != 'false' }}"
       keep: "${{ inputs.keep }}"
       allow-lost: "${{ inputs.allow_lost }}"
       allow-undeletable: "${{ inputs.allow_undeletable }}"

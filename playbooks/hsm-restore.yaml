@@ -20,7 +20,11 @@ inputs:
   name: { type: string, minimum: 1, description: "the label of the private key that opens the backup" }
   prefix: { type: string, default: "", description: restores the keys whose label begins with this text }
   without: { type: string, default: "", description: "files that are not restored, with commas between them, such as an older version of a key" }
-  extractable: { type: boolean, default: false, description: "with false, the new keys can never be exported again" }
+  extractable:
+    type: string
+    enum: [same, "true", "false"]
+    default: same
+    description: "same: the copy of an HSM's key is as exportable and readable as that key; true: every copy is exportable; false: no copy can ever be exported or read"
   keep: { type: string, default: "", description: "attributes that keep the value of the source, with commas between them: private, sensitive, sign-recover" }
   allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as end-date; signature accepts unsigned files" }
   allow_undeletable: { type: boolean, default: false, description: "also creates keys that nobody can delete" }
@@ -62,7 +66,8 @@ each:
       unwrapping-key: "${{ steps.pair.key }}"
       mechanism: "${{ key.class == 'secret' && key.bits <= 2032 ? 'rsa-oaep-sha1' : 'rsa-aes-kwp-sha1' }}"
       like: "${{ key }}" # label, id, type and usage of the source key
-      attributes: { extractable: "${{ inputs.extractable }}" }
+      attributes: { extractable: "${{ inputs.extractable == 'true' }}" }
+      keep-protection: "${{ inputs.extractable != 'false' }}"
       keep: "${{ inputs.keep }}"
       allow-lost: "${{ inputs.allow_lost }}"
       allow-undeletable: "${{ inputs.allow_undeletable }}"

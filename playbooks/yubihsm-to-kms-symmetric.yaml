@@ -39,6 +39,7 @@ inputs:
     type: string
     default: keep
     description: "when KMS deletes the material: 90d, 12h, a date with time zone, or never; keep: new keys never expire, and others keep their expiry"
+  allow_lost: { type: string, default: "", description: "restrictions that the new keys may lack, with commas between them, such as purpose" }
   aes_bits: { type: integer, enum: [128, 256], default: 256, description: "the length of the AES keys to move. AWS KMS accepts 256 bits, and in the China Regions 128" }
 
 keys:
@@ -84,6 +85,7 @@ each:
       parameters: "${{ steps.parameters.parameters }}"
       public-key: "${{ steps.parameters.public_key }}"
       expires: "${{ inputs.expires }}"
+      allow-lost: "${{ inputs.allow_lost }}"
 
   # KMS cannot show whether a symmetric key is the right one. But a KMS key only accepts the material that it had before. So it must
   # refuse random bytes, and then accept the source key a second time.

@@ -10,6 +10,7 @@ import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
 import { generateFindingDocs } from './finding-docs.ts';
 import { inputTable } from './input-docs.ts';
 import { generateLimitDocs } from './limit-docs.ts';
+import { generateLossDocs } from './loss-docs.ts';
 import { generateManPages } from './man-pages.ts';
 import { generateMigrationDocs, generatePlaybookDocs } from './playbook-docs.ts';
 import { generateReadme } from './readme.ts';
@@ -29,6 +30,7 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generateMigrationDocs(INPUTS),
     generateFindingDocs(),
     generateLimitDocs(),
+    generateLossDocs(),
     generateReadme(),
     generateRouteDocs(DEVICES),
     generateStateDocs(),

@@ -132,6 +132,8 @@ export interface Finding {
   readonly reason: string;
   /** The outputs of the call, if they are known before the run. Later steps are previewed with these values. */
   readonly outputs?: Outputs;
+  /** For `note`: the differences of the new key that somebody has accepted. */
+  readonly differences?: readonly Difference[];
   /** For a `duplicate` with the name of a successor: how that key is weaker than a new one, such as `is exportable`. */
   readonly weakness?: string | undefined;
   /** Advice on getting another key than this `duplicate`. Set it if a new name alone would not give one. */

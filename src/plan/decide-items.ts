@@ -38,7 +38,7 @@ import { ChangedKeys } from './steps/changed-keys.ts';
 import { provesCopy, uncomparedArrival } from './steps/comparisons.ts';
 import { contradictionsIn, problemOf } from './steps/contradictions.ts';
 import { fileStepsOf, writesFile } from './steps/file-steps.ts';
-import { factOf, isPlannedDiscard, provingService, stepsBefore } from './steps/gated-steps.ts';
+import { factOf, isArrivalFact, isPlannedDiscard, provingService, stepsBefore } from './steps/gated-steps.ts';
 import { whyItemIsLeftOut, whyLeftOut } from './steps/left-out-steps.ts';
 import { mayRun, previewArguments, stepsIn } from './steps/preview-arguments.ts';
 import { withChanges } from './steps/preview-changes.ts';
@@ -602,8 +602,14 @@ async function noteDifferences(
   );
   // No application uses an escrow copy, so the gate asks for none of its abilities, such as domains.
   const counts = ({ attribute }: Difference): boolean => !isEscrow(context) || !isAbility(attribute);
-  for (const [at, { draft }] of asked.entries())
-    draft.differences = [...draft.differences, ...(answers?.[at] ?? []).filter(counts)];
+  for (const [at, { draft }] of asked.entries()) {
+    const accepted = draft.calls.at(-1)?.findings.flatMap(({ differences = [] }) => differences) ?? [];
+    const own = [...(answers?.[at] ?? []), ...accepted].filter(counts);
+    draft.differences = [...draft.differences, ...own];
+    const exported = own.find(({ attribute }) => attribute === 'extractable')?.to;
+    const isExportable = exported === undefined ? draft.record?.attributes.extractable : exported === 'true';
+    if (answers !== undefined && isArrivalFact(establishes ?? null) && isExportable) draft.isExportable = true;
+  }
 }
 
 function decide(draft: Draft, finding: Finding, step: Step, playbook: Playbook): void {

@@ -48,6 +48,8 @@ export interface Draft {
   readonly calls: PreviewedCall[];
   /** The attributes that will differ on the copies of the item's objects. */
   differences: readonly Difference[];
+  /** True if the copy or successor will be exportable. */
+  isExportable?: true;
   /** The attributes that the steps so far have changed. Absent if the playbook changes none. */
   changedKeys?: ChangedKeys | undefined;
   fileSteps?: PlanItem['fileSteps'];

@@ -173,6 +173,7 @@ function planItem({ key, label, problem, place, source }: Candidate, draft: Draf
     isTrustOpen && { isTrustOpen },
     action === 'move' && unused && { unused },
     action === 'move' && draft.lacks && { lacks: shared(draft.lacks, previous?.lacks) },
+    action === 'move' && draft.isExportable && { isExportable: true },
     successorType && { successorType },
     successorName && { successorName },
   );

@@ -30,9 +30,12 @@ import { STAGES } from './stages.ts';
 import { KEBAB_PATTERN } from './symbols.ts';
 import { parseYaml } from './yaml.ts';
 
+const TEXT = { kind: 'string' } as const;
+const FLAG = { kind: 'union', of: [{ kind: 'boolean' }, TEXT] } as const;
+
 const TEXT_FIELDS = Object.fromEntries(
   [...KIND_NAMES.map((kind) => [kind, DECISION_KINDS[kind].description]), ...Object.entries(JUSTIFICATION)].map(
-    ([field, description]) => [field, optional({ kind: 'string', description })],
+    ([field, description]) => [field, optional({ ...(field === 'extractable' ? FLAG : TEXT), description })],
   ),
 ) as Readonly<Record<DecisionField, ReturnType<typeof optional<{ kind: 'string' }>>>>;
 
@@ -166,9 +169,23 @@ export function readMigration(file: string): Migration {
   const linesOf = (name: string): readonly number[] => entriesOf(root, name).map(({ place }) => place.line);
   const entryLines = { decisions: linesOf('decisions'), trust: linesOf('trust') };
   if (values !== undefined && problems.count === 0)
-    return { requests: inFolder('requests'), certificates: inFolder('certificates'), ...values, file, entryLines };
+    return {
+      requests: inFolder('requests'),
+      certificates: inFolder('certificates'),
+      ...withTexts(values),
+      file,
+      entryLines,
+    };
   const diagnostics = problems.list();
   throw new KeyferryError('playbook-invalid', summarise(`The migration ${file}`, diagnostics), { diagnostics });
+}
+
+/** An entry has the values of a row in a list of keys, which are texts. */
+function withTexts(values: ArgsOf<typeof MIGRATION>): ArgsOf<typeof MIGRATION> {
+  const decisions = values.decisions?.map((entry) =>
+    entry.extractable === undefined ? entry : { ...entry, extractable: String(entry.extractable) },
+  );
+  return decisions === undefined ? values : { ...values, decisions };
 }
 
 /** A section is empty while all its lines are commented out. */

@@ -11,6 +11,8 @@ interface Row {
   readonly needs?: readonly string[];
   /** The input that the stage always sets itself, whatever the migration says. */
   readonly sets?: string;
+  /** The input of the migration that does not reach the stage. A decision about a key still does. */
+  readonly ignores?: string;
 }
 
 const KEY_STAGES = ['move', 'replace', 'replace-pairs'];
@@ -18,8 +20,8 @@ const KEY_STAGES = ['move', 'replace', 'replace-pairs'];
 const TABLE = {
   escrow: { kind: 'copy', playbook: 'to-hsm', sets: 'extractable' },
   move: { kind: 'copy', playbook: 'to-hsm' },
-  replace: { kind: 'replace', playbook: 'replace-keys' },
-  'replace-pairs': { kind: 'replace', playbook: 'replace-signing-keys', sets: 'folder' },
+  replace: { kind: 'replace', playbook: 'replace-keys', ignores: 'extractable' },
+  'replace-pairs': { kind: 'replace', playbook: 'replace-signing-keys', sets: 'folder', ignores: 'extractable' },
   objects: { kind: 'copy', playbook: 'copy-objects' },
   certificates: { kind: 'certify', playbook: 'store-certificates', needs: ['replace-pairs'], sets: 'files' },
   data: { kind: 'convert', playbook: 'reencrypt-data', needs: KEY_STAGES, sets: 'manifest' },

@@ -43,6 +43,8 @@ export const CLOUDHSM_PROFILE: Pkcs11Profile = {
   uniqueIds: true,
   // User guide, `pkcs11-attributes-interpreting` and `attr-errors`.
   lacksIdleUses: true,
+  // The tables of those pages have none of these attributes. A trial key tests the other restrictions.
+  lackedRestrictions: ['start-date', 'end-date', 'copyable'],
   // User guide, `pkcs11-mechanisms`.
   lacksRecovery: true,
   // User guide: `modify-attr` forbids it, although the tables for new keys list it. The sample ecdh.c omits it.

@@ -1,6 +1,6 @@
 /** Chooses the key spec for the copy or successor of an HMAC key. The spec fixes the hash for ever. */
 import type { KeyMetadata } from '@aws-sdk/client-kms';
-import { type Difference, FIXED_HASH, keyDifference } from '../../device/properties/differences.ts';
+import { type Difference, FIXED_HASH, settingDifference } from '../../device/properties/differences.ts';
 import {
   HASH_SETTINGS,
   hashInWords,
@@ -101,5 +101,5 @@ export function hashDifferences(
     named === undefined
       ? `${fact}, which is a guess from the length. Name the hash that the applications use in ${HASH_SETTINGS}`
       : `${fact}, as ${named.by} says`;
-  return [keyDifference(FIXED_HASH, 'set', reason)];
+  return [settingDifference(FIXED_HASH, reason)];
 }

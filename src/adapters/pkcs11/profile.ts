@@ -5,6 +5,7 @@
  */
 
 import type { DataCipherName } from '../../primitives/formats/encrypted-data/data-cipher.ts';
+import type { RestrictionName } from '../../primitives/keys/restrictions.ts';
 import type { WrapMechanismName } from '../../primitives/keys/wrap-mechanism.ts';
 import { CKM } from './module/constants.ts';
 import type { Mechanism } from './module/cryptoki.ts';
@@ -48,6 +49,8 @@ export interface Pkcs11Profile {
   readonly lacksIdleUses?: true;
   /** True if the module has neither C_SignRecover nor C_VerifyRecover, so that their attributes permit nothing. */
   readonly lacksRecovery?: true;
+  /** The restrictions for which keys on the device have no attribute. */
+  readonly lackedRestrictions?: readonly RestrictionName[];
   /** True if the templates of public keys must not have CKA_DERIVE. ECDH uses only the private key. */
   readonly lacksPublicDerive?: true;
   /** True if the device needs a login, whatever the flags of its token say. */

@@ -9,6 +9,7 @@ import { loadFileJob } from '../../operations/project/file-job.ts';
 import { readPlaybook } from '../../operations/project/named-playbook.ts';
 import { packagedFile, packagedPlaybook, packagedPlaybooks } from '../../operations/project/package-files.ts';
 import { loadAdapters } from '../../operations/project/registry.ts';
+import { LOSS_HELP } from '../../operations/status/loss-help.ts';
 import { WORD_HELP, type WordHelp, wordHelp } from '../../operations/status/word-help.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
@@ -113,12 +114,15 @@ function actionLines(screen: Screen, offers: readonly OfferedAction[]): readonly
   ];
 }
 
+const LOSS_ROWS = LOSS_HELP.map(([word, { risk, remedy }]) => [word, `${risk} Instead: ${remedy}`] as const);
+
 function wordLines(screen: Screen, name: string, { is, text, example, page }: WordHelp): readonly string[] {
   return [
     laidOut(`${screen.styles.bold(name)}, ${is}`, screen.width),
     laidOut(text, screen.width),
     '',
     ...example.map((line) => `  ${line}`),
+    ...definitionLines(screen, 'Words:', /^allow.lost$/i.test(name) ? LOSS_ROWS : []),
     '',
     `Manual: ${packagedFile(`docs/${page}`)}`,
   ];

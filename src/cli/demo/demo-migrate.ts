@@ -5,7 +5,6 @@
 
 import { type MigrateOptions, type MigrationCallbacks, migrate } from '../../operations/migration/migrate.ts';
 import type { MigrationResult } from '../../operations/migration/result.ts';
-import { MIGRATION_FILE } from '../../operations/project/starter.ts';
 import type { MigrationDocument } from '../../operations/report/documents.ts';
 import type { Follow } from '../../operations/runs/start-run.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
@@ -17,7 +16,7 @@ import { commandName } from '../terminal/printed-commands.ts';
 import { PlainProgress, progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { withSignals } from '../views/follow-run.ts';
-import { showMigrationResult, stageWork, withInputsIn } from '../views/migration-view.ts';
+import { showMigrationResult, stageWork } from '../views/migration-view.ts';
 import { resultText, showFinishedRun } from '../views/run-view.ts';
 import { type Demo, seenFrom } from './demo-folder.ts';
 
@@ -45,7 +44,7 @@ export async function showDryRun(demo: Demo): Promise<MigrationDocument> {
   for (const [index, { playbook }] of stages.entries())
     await guide.say(`${work[index]?.padEnd(width)}  ${guide.styles.dim(`playbook ${playbook}`)}`);
   for (const sentence of plan.cannotBeUndone ?? [])
-    await guide.say(`${guide.styles.red('Cannot be undone:')} ${withInputsIn(MIGRATION_FILE, sentence)}`);
+    await guide.say(`${guide.styles.red('Cannot be undone:')} ${sentence}`);
   return plan;
 }
 

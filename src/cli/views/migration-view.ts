@@ -9,6 +9,7 @@ import { isConverting, needsCutOver } from '../../playbook/stages.ts';
 import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
+import { DIFF_TITLE } from '../../records/plans/difference-sentences.ts';
 import { LATER_EFFECTS } from '../../records/plans/effects.ts';
 import { obstacleSentences } from '../../records/plans/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../records/plans/work.ts';
@@ -89,13 +90,6 @@ function listLine({ stage, playbook }: StageDocument): string {
   const work = stage === 'cut-over' ? 'The new manifest will be brought up to date' : 'The manifest will be read again';
   return escapeControls(`  ${work} (${playbook})`);
 }
-
-/** A migration must have the same inputs in every command, so they belong into its file. */
-export const withInputsIn = (file: string, sentence: string): string =>
-  sentence.replace(/use((?: -i \w+=[\w,-]+)+)\.$/, (_all, options: string) => {
-    const inputs = options.split(' -i ').slice(1);
-    return `write this under inputs in ${file}: ${inputs.map((input) => input.replace('=', ': ')).join(' and ')}`;
-  });
 
 function stageLine(stage: StageDocument, { cutOver, allowPlaintext }: MigrationViewOptions): string {
   const { playbook, renamed, quorum, isLater } = stage;
@@ -196,14 +190,14 @@ function mergedNotes(sentences: readonly string[], stages: readonly StageDocumen
 }
 
 /** If several stages have such sentences, each names its playbook, because the stages have different keys. */
-function differenceLines(stages: readonly StageDocument[], file: string, isShort: boolean): string[] {
+function differenceLines(stages: readonly StageDocument[], isShort: boolean): string[] {
   const differing = stages
     .map((stage) => ({ playbook: stage.playbook, sentences: (isShort ? stage.notable : stage).differences }))
     .filter(({ sentences }) => sentences.length > 0);
   const lines = differing.flatMap(({ playbook, sentences }) =>
     sentences.map((sentence) => ({ sentence, end: differing.length > 1 ? ` (${playbook})` : '' })),
   );
-  return [...new Set(lines.map(({ sentence, end }) => `${withInputsIn(file, sentence)}${end}`))];
+  return [...new Set(lines.map(({ sentence, end }) => `${sentence}${end}`))];
 }
 
 export async function showMigrationPlan(
@@ -211,14 +205,13 @@ export async function showMigrationPlan(
   plan: MigrationDocument,
   options: MigrationViewOptions,
 ): Promise<void> {
-  const { migration: file = 'migration.yaml' } = options;
   const { styles } = screen;
   const isShort = isShortOn(screen, options);
   const working = plan.stages.filter(({ isLater, summary }) => isLater || summary.move > 0);
   const final = (plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone)).map(
-    (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(withInputsIn(file, sentence))}`,
+    (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(sentence)}`,
   );
-  const differences = differenceLines(working, file, isShort);
+  const differences = differenceLines(working, isShort);
   const copiesObjects = plan.stages.some(({ stage }) => stage === 'objects');
   const notes = working.flatMap((stage) =>
     stage.isLater && !isConverting(stage.stage)
@@ -235,7 +228,7 @@ export async function showMigrationPlan(
   const lines = [
     ...headLines(plan, styles, final),
     ...(work.length === 0 ? ['  There is nothing to do now.'] : work),
-    ...differences.map((sentence) => styles.dim(`Copies differ for ${escapeControls(sentence)}`)),
+    ...(differences.length === 0 ? [] : [DIFF_TITLE, ...differences.map((line) => `  ${escapeControls(line)}`)]),
     ...noteLines(await notesToShow(screen, isShort ? mergedNotes(notes, working) : notes, plan, options), styles),
     ...blockLines(plan, styles),
     ...skippedLines(plan, styles),

@@ -5,7 +5,6 @@
 
 import { serialText } from '../../device/serial-numbers.ts';
 import { planJson } from '../../operations/report/plan-json.ts';
-import { differenceSentences } from '../../plan/forecast/differences.ts';
 import { declaredInputs, finalSentences, notableDifferences, notableNotes } from '../../plan/forecast/highlights.ts';
 import { asksForAll } from '../../plan/selection/missed-keys.ts';
 import { canaryName } from '../../playbook/canary-kinds.ts';
@@ -14,6 +13,7 @@ import { capitalised } from '../../primitives/encoding/wording.ts';
 import { keyKind } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { splitWarnings } from '../../records/plans/causes.ts';
+import { DIFF_TITLE, differenceSentences } from '../../records/plans/difference-sentences.ts';
 import { CANARY, effectLines, effectsOfItem } from '../../records/plans/effects.ts';
 import { newNameInWords } from '../../records/plans/key-list.ts';
 import {
@@ -89,7 +89,7 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
     ]),
     ...section('Effects:', effectLines(head.effects), styles),
     ...noteLines(head, styles),
-    ...section(DIFFERENCES, differenceSentences(head.differences), styles),
+    ...section(DIFF_TITLE, differenceSentences(head.differences), styles),
   ]);
   await showItems(screen, styles.red(`Blocked ${nouns}:`), of('block'), allItems);
   const verbs = verbsOf(head);
@@ -167,7 +167,7 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
     ...stepLines('Steps to know about:', weighty, styles),
     ...[...mechanismSentences({ ...head, trials: [] }), ...obstacleSentences(head.trials ?? [])].map(escapeControls),
     ...noteLines({ ...head, warnings: splitWarnings(head, 'public-halves')[1] }, styles),
-    ...section(DIFFERENCES, notableDifferences(head), styles),
+    ...section(DIFF_TITLE, notableDifferences(head), styles),
     ...counted(`Will ${will}:`, having('move')),
     ...counted('  With a new name:', renamed),
     ...notableNotes(plan, noun).sentences.map((sentence) => `  ${escapeControls(sentence)}`),
@@ -281,8 +281,6 @@ function* itemEffectLines(head: PlanHead, items: readonly PlanItem[], noun: stri
       yield escapeControls(`  ${labelOfItem(item)}  ${line}`);
   yield '';
 }
-
-const DIFFERENCES = 'Attributes that differ on the copies:';
 
 function section(title: string, sentences: readonly string[], styles: Styles): string[] {
   const lines = sentences.map((sentence) => `  ${escapeControls(sentence)}`);

@@ -14,6 +14,7 @@ import { artifact, attributes, extractable, key, label, mechanism, optionalKey, 
 import { CREATES_KEY, UNWRAP_KEY } from './create-object.ts';
 import { EXPORT_PUBLIC_KEY } from './export-public-key.ts';
 import { CHECK_REWRAP, FIND_KEY, REWRAP_KEY, SET_USAGE } from './kek-contract.ts';
+import { keepProtection } from './kept-protection.ts';
 import { allowLost } from './lost-restrictions.ts';
 import { REQUIRE_ATTRIBUTE } from './require-attribute.ts';
 import {
@@ -175,7 +176,7 @@ const withOptions = (spec: ActionSpec, fields: ObjectShape['fields']): ActionSpe
 export const HINTS: Readonly<Record<string, readonly string[]>> = {
   'import-public-key': ['like'],
   'wrap-key': ['strict'],
-  'unwrap-key': ['domains'],
+  'unwrap-key': ['domains', 'keep-protection'],
   'wrap-secret-key': ['public-key'],
   'require-successor': ['certificates'],
 };
@@ -245,6 +246,7 @@ export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
       { ...UNWRAP_KEY, effect: 'create', input: UNWRAP_INPUT },
       {
         keep: optional({ kind: 'string', description: 'Only PKCS#11: attributes that keep the value of the source' }),
+        'keep-protection': keepProtection,
         domains: DOMAINS,
         'allow-undeletable': optional({
           kind: 'boolean',

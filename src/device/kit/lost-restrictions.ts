@@ -5,7 +5,7 @@
  */
 import { HMAC_TYPE, LOSSES_PATTERN, lossesIn } from '../../primitives/keys/allowed-losses.ts';
 import { ofSuccessor } from '../../primitives/keys/idle-uses.ts';
-import { isKeyRef } from '../../primitives/keys/key-record.ts';
+import { isKeyRef, type KeyAttributes, type KeyRecord, usageOf } from '../../primitives/keys/key-record.ts';
 import {
   HIDDEN,
   isAbility,
@@ -20,7 +20,14 @@ import {
 import { optional } from '../../primitives/schema/shape.ts';
 import { type ActionSpec, arrivalOf } from '../action-spec.ts';
 import type { Finding } from '../adapter.ts';
-import { type Difference, foreignDifferences, keyDifference } from '../properties/differences.ts';
+import { consentTo, GAIN_CONSENT, gainsInWords } from '../properties/compare-keys.ts';
+import {
+  type Difference,
+  foreignTraits,
+  type PlannedKey,
+  PROTECTED_ELSEWHERE,
+  plannedDifferences,
+} from '../properties/differences.ts';
 import { type Arguments, block, note } from './action.ts';
 
 /** Text with commas, because an input of a playbook can only be text. */
@@ -76,6 +83,11 @@ export function lossFindings(
       .join(', ');
   const [refused, unknown] = [listed(blocking, false), listed(blocking, true)];
   const [dropped, unread] = [listed(accepted, false), listed(accepted, true)];
+  const known = withoutRestrictions(
+    lost,
+    (name) => !accepted.includes(name) || isAbility(name) || lost[name] === HIDDEN,
+  );
+  const differences = restrictionDifferences(known, {}, device);
   // All other restrictions are attributes of PKCS#11.
   const call = unknown === 'quorum' ? '' : ' (C_GetAttributeValue)';
   const reasons = [
@@ -92,10 +104,19 @@ export function lossFindings(
   ];
   return [
     ...(blocking.length > 0 ? [blockLosses(reasons.filter(Boolean).join('; '), blocking)] : []),
-    ...(dropped ? [note(`arrives without the restriction ${dropped}, as allow-lost permits`)] : []),
+    ...(dropped ? [{ ...note(`arrives without the restriction ${dropped}, as allow-lost permits`), differences }] : []),
     ...(accepted.includes('usage-limit') ? [note(spentUses(lost))] : []),
     ...(unread ? [note(`${unread} cannot be read, so the copy gets none, as allow-lost permits`)] : []),
   ];
+}
+
+/** Blocks a key whose copy or successor could do something that the key refuses, unless somebody has asked for that. */
+export function gainFindings(differences: readonly Difference[], allowed: string | undefined): readonly Finding[] {
+  const gains = differences.filter((each) => consentTo(each) === GAIN_CONSENT && each.isRequested !== true);
+  const [first] = gains;
+  if (first === undefined || allowedLosses(allowed).has(GAIN_CONSENT)) return [];
+  const fact = `it cannot ${gainsInWords(gains)}, but its new key could (${first.reason})`;
+  return [blockLosses(`${fact}; to accept that, set ${allowing([GAIN_CONSENT], allowed)}`, [GAIN_CONSENT])];
 }
 
 export interface KeepingDevice {
@@ -130,27 +151,40 @@ export function lossesWithout(spec: ActionSpec, args: Arguments, device: Keeping
   return lossFindings(unkept(spec, args, device), name, typeof allowed === 'string' ? allowed : undefined);
 }
 
-/** Announces that a new key will lack an ability. The plan then offers the word for `allow_lost`. */
-export function abilityDifference(name: RestrictionName, old: Restrictions = {}): Difference {
-  const { isList, isLocal } = ruleOf(name);
-  // A copy lacks only some items of a local list.
-  const which = isList && !isLocal ? ` (${old[name]})` : '';
-  return keyDifference(name, 'set', `The old key is needed until allow_lost names ${name}${which}`);
-}
+/** Compares only the restrictions and abilities of two keys. */
+export const restrictionDifferences = (old: Restrictions, next: Restrictions, device: string): readonly Difference[] =>
+  plannedDifferences(
+    { class: 'secret', type: 'other', attributes: {}, restrictions: old },
+    { kind: 'copy', device, attributes: {}, restrictions: next },
+  );
 
 const ARRIVALS: readonly unknown[] = ['copy', 'service-copy', 'package', 'successor'];
 
 /** Announces the abilities that a new key will lack. Empty if the call brings no key to the device. */
 export function lostAbilities(spec: ActionSpec, args: Arguments, device: KeepingDevice): readonly Difference[] {
   const lost = ARRIVALS.includes(spec.establishes) ? unkept(spec, args, device) : {};
-  return namesOf(lost).flatMap((name) => (isBlocking(name) ? [] : abilityDifference(name, lost)));
+  return restrictionDifferences(withoutRestrictions(lost, isBlocking), {}, device.name ?? 'the device');
 }
 
-/** The other attributes that the copy lacks on such a device. Empty if the call brings no copy there. */
+type ForeignCopy = Omit<PlannedKey, 'kind'>;
+
+/** For a copy on a device or service that does not know the attributes of PKCS#11. */
+export function foreignDifferences(old: KeyRecord, copy: ForeignCopy): readonly Difference[] {
+  const attributes = Object.assign({}, PROTECTED_ELSEWHERE, copy.attributes);
+  return [...plannedDifferences(old, { ...copy, kind: 'copy', attributes }), ...foreignTraits(old, copy.device)];
+}
+
+/** For an action that does not predict its new key. Empty if the call brings no copy to the device. */
 export function differencesWithout(spec: ActionSpec, args: Arguments, device = 'The service'): readonly Difference[] {
   const { establishes } = spec;
   const like = args[arrivalOf(spec)?.like ?? 'like'];
   const isService = establishes === 'service-copy' || establishes === 'package';
   const record = isKeyRef(like) && (isService || establishes === 'copy') ? like.record : undefined;
-  return record === undefined ? [] : foreignDifferences(record, device, isService);
+  if (record === undefined) return [];
+  const attributes: KeyAttributes = { ...usageOf(record.attributes), ...(isService && { extractable: false }) };
+  return foreignDifferences(record, {
+    device,
+    attributes,
+    reasons: { extractable: `${device} never exports the key` },
+  });
 }

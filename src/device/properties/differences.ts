@@ -1,39 +1,112 @@
-/** Describes attributes that will have another value on a copy than on its source. Plans count and show them. */
-import { type KeyRecord, kebabName } from '../../primitives/keys/key-record.ts';
+/** Adds a reason to each difference that a plan foresees between an object and its copy or successor. */
+import { type KeyAttributes, type KeyRecord, kebabName } from '../../primitives/keys/key-record.ts';
+import { isAbility, ruleOf } from '../../primitives/keys/restrictions.ts';
 import { HISTORY_TRAITS, TRAIT_NAMES, type TraitName, type Traits, UNKNOWN } from '../../primitives/keys/traits.ts';
+import {
+  compareKeys,
+  type DifferenceEffect,
+  isRestriction,
+  isUse,
+  type KeyDifference,
+  type NewKeyKind,
+  type NewProperties,
+  type OldProperties,
+} from './compare-keys.ts';
 
-export interface Difference {
+export interface Difference extends KeyDifference {
   /** `key` is a secret key or a private key. */
   readonly object: 'key' | 'public key' | 'certificate' | 'data object';
-  /** For example `sensitive`. PKCS#11 has the same name with CKA_ before it. */
-  readonly attribute: string;
-  /** The value on the source: `true`, `false`, `set` or `unknown`. */
-  readonly from: string;
-  /** Says why the copy differs and how to avoid that, as a sentence without its full stop. */
+  /** Says why the new object differs and how to avoid that, as a sentence without its full stop. */
   readonly reason: string;
+  /** True if the playbook, an input or a decision asks for the new value. Nobody needs to consent then. */
+  readonly isRequested?: true;
   /** Identifies an object that several keys take along, such as the certificate of an issuer. It counts once. */
   readonly shared?: string;
-  /** For a use that is lost because the new key has only one usage: that usage. Plans name such keys. */
+  /** For a use that differs because the new key has only one usage: that usage. */
   readonly usage?: string;
 }
+
+/** A copy or a successor, as a plan predicts it. */
+export interface PlannedKey extends NewProperties {
+  readonly kind: NewKeyKind;
+  /** The name of its device. */
+  readonly device: string;
+  /** The argument `attributes` of the step. */
+  readonly requested?: Readonly<Record<string, boolean | undefined>> | undefined;
+  /** Set if the key has only this usage, which nobody can change. */
+  readonly usage?: string | undefined;
+  /** Replaces the usual reason for some attributes. */
+  readonly reasons?: Readonly<Record<string, string | undefined>> | undefined;
+}
+
+/** Compares the restrictions only if the planned key has that field. */
+export function plannedDifferences(old: OldProperties, planned: PlannedKey): readonly Difference[] {
+  const { kind, requested = {}, usage, reasons = {} } = planned;
+  const compared = planned.restrictions === undefined ? Object.assign({}, old, { restrictions: {} }) : old;
+  return compareKeys(compared, planned, kind).map((difference) => {
+    const { attribute, to } = difference;
+    const isRequested = String(requested[attribute]) === to;
+    const reason = reasons[attribute] ?? usualReason(difference, old, planned, isRequested);
+    const isOfUsage = usage !== undefined && isUse(attribute) && difference.effect !== 'none';
+    return Object.assign(
+      { object: 'key', reason } as const,
+      difference,
+      isRequested && ({ isRequested } as const),
+      isOfUsage && { usage },
+    );
+  });
+}
+
+const PROTECTED: Readonly<Record<string, string>> = {
+  extractable: 'Nobody can ever export the new key',
+  sensitive: 'Nobody can read the value of the new key',
+  private: 'Applications see the new key only after a login',
+};
+
+function usualReason(
+  { attribute, to, effect }: KeyDifference,
+  { restrictions = {} }: OldProperties,
+  { device, usage }: PlannedKey,
+  isRequested: boolean,
+): string {
+  if (isRestriction(attribute)) {
+    const { isList, isLocal } = ruleOf(attribute);
+    // A copy lacks only some items of a local list.
+    const which = isList && !isLocal ? ` (${restrictions[attribute]})` : '';
+    if (isAbility(attribute) || effect === 'can-do-less')
+      return `The old key is needed until allow_lost names ${attribute}${which}`;
+    return `${device} cannot give the new key this restriction, and allow_lost accepts that`;
+  }
+  if (!isUse(attribute) && effect !== 'can-do-more') return PROTECTED[attribute] ?? '';
+  if (isRequested) return `The playbook or a decision sets it to ${to}`;
+  if (!isUse(attribute)) return `On ${device}, the value of an exportable key can be read`;
+  if (effect === 'none') return 'This use makes no difference for such a key';
+  if (usage !== undefined) return `A KMS key has one usage for ever, in this case ${usage}`;
+  return `On ${device}, the type of a key decides its uses`;
+}
+
+/** Applications notice these traits of a public key or a certificate. The others are hints, or protect nothing. */
+const isNoticed = (attribute: TraitName): boolean => isUse(attribute) || attribute === 'trusted';
 
 export const traitDifference = (
   object: Difference['object'],
   traits: Traits,
   attribute: TraitName,
   reason: string,
+  effect: DifferenceEffect = isNoticed(attribute) ? 'can-do-less' : 'none',
 ): Difference => {
   const value = traits[attribute] ?? UNKNOWN;
-  return { object, attribute, from: ['true', 'false', UNKNOWN].includes(value) ? value : 'set', reason };
+  const isFlag = value === 'true' || value === 'false';
+  const from = isFlag || value === UNKNOWN ? value : 'set';
+  return { object, attribute, from, to: isFlag ? String(value === 'false') : 'none', effect, reason };
 };
 
 const HISTORY = 'The new device records that it has not generated the key itself';
 const HISTORY_ATTRIBUTES: readonly string[] = [...HISTORY_TRAITS, 'always-sensitive', 'never-extractable'];
-export const isHistory = ({ attribute }: Difference): boolean => HISTORY_ATTRIBUTES.includes(attribute);
 
 /** True for a difference that every import has, whatever the key and the playbook are. */
-export const isOfEveryImport = (difference: Difference): boolean =>
-  isHistory(difference) || difference.attribute === 'unique-id';
+export const isOfEveryImport = ({ attribute }: Pick<Difference, 'attribute'>): boolean =>
+  HISTORY_ATTRIBUTES.includes(attribute) || attribute === 'unique-id';
 
 /** The `attribute` of a successor that reads and writes only the ciphertext of its service. */
 export const OWN_FORMAT = 'format';
@@ -59,8 +132,8 @@ export function unavoidableDifferences({ attributes, locator, traits = {} }: Key
   const flags = (['local', 'alwaysSensitive', 'neverExtractable'] as const).filter((name) => attributes[name] === true);
   const ids = locator.uniqueId === undefined || attributes.token === undefined ? [] : ['unique-id'];
   return [
-    ...flags.map((name) => keyDifference(kebabName(name), true, HISTORY)),
-    ...ids.map((name) => keyDifference(name, 'set', 'Each device gives its objects unique ids of its own')),
+    ...flags.map((name) => ({ ...settingDifference(kebabName(name), HISTORY, 'none'), from: 'true', to: 'false' })),
+    ...ids.map((name) => settingDifference(name, 'Each device gives its objects unique ids of its own', 'none')),
     ...TRAIT_NAMES.flatMap((name) => {
       const reason = traits[name] === undefined ? null : whyNeverCopied(name, traits[name]);
       return reason === null ? [] : [traitDifference('key', traits, name, reason)];
@@ -68,28 +141,22 @@ export function unavoidableDifferences({ attributes, locator, traits = {} }: Key
   ];
 }
 
-export const keyDifference = (attribute: string, from: boolean | string, reason: string): Difference => ({
-  object: 'key',
-  attribute,
-  from: String(from),
-  reason,
-});
+/** For a setting that no record of a key has, such as the format of its ciphertexts. */
+export const settingDifference = (
+  attribute: string,
+  reason: string,
+  effect: DifferenceEffect = 'can-do-less',
+): Difference => ({ object: 'key', attribute, from: 'set', to: 'other', effect, reason });
 
-/**
- * The differences of a copy on a device or service that does not know the attributes of PKCS#11. `isService`: the key
- * can never be exported from there.
- */
-export function foreignDifferences(record: KeyRecord, place: string, isService: boolean): readonly Difference[] {
-  const { attributes, traits = {} } = record;
-  const lacking = `${place} has no such attribute`;
+/** A key outside a PKCS#11 token always needs a login, and no attribute shows its value. */
+export const PROTECTED_ELSEWHERE: KeyAttributes = { private: true, sensitive: true };
+
+/** The traits that a copy lacks on a device or service that does not know the attributes of PKCS#11. */
+export function foreignTraits(record: KeyRecord, place: string): readonly Difference[] {
+  const { traits = {} } = record;
   return [
-    ...(isService && attributes.extractable === true
-      ? [keyDifference('extractable', true, `${place} never exports the key`)]
-      : []),
-    ...(attributes.sensitive === false ? [keyDifference('sensitive', false, `${place} never shows the value`)] : []),
-    ...(attributes.private === false ? [keyDifference('private', false, `${place} always needs a login`)] : []),
     ...TRAIT_NAMES.filter((name) => traits[name] !== undefined && whyNeverCopied(name, traits[name]) === null).map(
-      (name) => traitDifference('key', traits, name, lacking),
+      (name) => traitDifference('key', traits, name, `${place} has no such attribute`),
     ),
     ...unavoidableDifferences(record),
   ];

@@ -1,8 +1,7 @@
 /** The actions with which a KeyStore generates successors, signs their CSRs, and takes their certificates. */
 
 import type { SignatureHash } from '../../primitives/formats/certificates/x509-parts.ts';
-import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
-import { type KeyRef, labelText, usesIn } from '../../primitives/keys/key-record.ts';
+import { type KeyRef, labelText } from '../../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import type { LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
@@ -10,6 +9,7 @@ import type { Finding, Outputs } from '../adapter.ts';
 import { inParallel } from '../in-parallel.ts';
 import { block, done, note } from '../kit/action.ts';
 import { planArguments } from '../kit/check-arguments.ts';
+import { gainFindings } from '../kit/lost-restrictions.ts';
 import { GENERATE_SUCCESSOR, GENERATE_SUCCESSOR_PAIR } from '../kit/successor-contract.ts';
 import { certificateIn, type KeyCertificate, storeNoCertificate } from '../kit/successors/certificate-file.ts';
 import {
@@ -24,13 +24,19 @@ import {
 } from '../kit/successors/kinds.ts';
 import { requestCertificateBy } from '../kit/successors/request-certificate.ts';
 import { writePublicKeyBy } from '../kit/successors/write-public-key.ts';
-import { keyDifference } from '../properties/differences.ts';
+import { type Difference, plannedDifferences } from '../properties/differences.ts';
 import { privateKeyWith } from './arrivals.ts';
 import { unusableStateOf } from './key-states.ts';
 import type { KeyOf, KeyStore, StoredKey } from './key-store.ts';
 import type { KeyTarget } from './key-target.ts';
 import { keyInWords, type OpenStore } from './open-store.ts';
 import { creationsIn, type StoreAction } from './store-actions.ts';
+
+/** The arguments that both actions have. */
+interface PlannedArguments {
+  readonly attributes?: Readonly<Record<string, boolean | undefined>>;
+  readonly 'allow-lost'?: string;
+}
 
 export type { SignatureHash };
 
@@ -132,22 +138,27 @@ export function generatorActions<Store extends KeyStore>(
       if (typeof key === 'string') throw open.fail('capability-missing', `the key ${key}.`);
       return key;
     };
+    const differencesOf = (open: Open, args: LastingArgsOf<Input>): readonly Difference[] => {
+      const [key, old] = [planned(open, args), likeIn(args).record];
+      if (typeof key === 'string' || old === undefined) return [];
+      const { attributes: requested } = args as Pick<PlannedArguments, 'attributes'>;
+      return plannedDifferences(old, { kind: 'successor', device: open.name, attributes: key.attributes, requested });
+    };
     const creation = creationsIn<Store>()({
       spec: { ...spec, ...(target?.storedAs !== undefined && { unique: ['name'] }) },
       previewAll: (open, calls) =>
         inParallel(calls, open.parallel, async (given) => {
           const args = planArguments(spec.input, given);
           const key = args === null ? null : planned(open, args);
-          return key === null ? [] : typeof key === 'string' ? [block(key)] : await findingsFor(open, key);
+          if (args === null || key === null) return [];
+          if (typeof key === 'string') return [block(key)];
+          const findings = await findingsFor(open, key);
+          if (findings.some(({ level }) => level !== 'note')) return findings;
+          return [...gainFindings(differencesOf(open, args), (args as PlannedArguments)['allow-lost']), ...findings];
         }),
       async differences(open, given) {
         const args = planArguments(spec.input, given);
-        const [key, old] = args === null ? [] : [planned(open, args), likeIn(args).record];
-        if (typeof key !== 'object' || old === undefined) return [];
-        const reason = `On ${open.name}, the type of a key decides its uses, so the successor lacks these`;
-        return usesIn(old.attributes)
-          .filter((use) => key.attributes[use] !== true && !impossibleUses(old).includes(use))
-          .map((use) => keyDifference(use, true, reason));
+        return args === null ? [] : differencesOf(open, args);
       },
       target: required,
       create: (open, { args }) => generator.generate(open.store, required(open, args)),

@@ -1,14 +1,7 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
 
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import {
-  type KeyRef,
-  keyAttributes,
-  labelText,
-  USAGE_ATTRIBUTES,
-  type Usage,
-  usageOf,
-} from '../../primitives/keys/key-record.ts';
+import { type KeyRecord, type KeyRef, keyAttributes, labelText, usageOf } from '../../primitives/keys/key-record.ts';
 import type { RestrictionName } from '../../primitives/keys/restrictions.ts';
 import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { type LastingArgsOf, object, optional } from '../../primitives/schema/shape.ts';
@@ -16,8 +9,8 @@ import { done, note, REFUSED_KIND } from '../kit/action.ts';
 import { targetCompanions } from '../kit/companions.ts';
 import { GENERATE_RSA_KEY_PAIR, UNWRAP_INPUT } from '../kit/contracts.ts';
 import { UNWRAP_KEY } from '../kit/create-object.ts';
+import { foreignDifferences, gainFindings } from '../kit/lost-restrictions.ts';
 import { successorAction } from '../kit/require-successor.ts';
-import { foreignDifferences, keyDifference } from '../properties/differences.ts';
 import { arrivalFindings, successorOf } from './arrivals.ts';
 import { type CallLimit, limitOf } from './call-limit.ts';
 import { asKeyferryError } from './foreign-errors.ts';
@@ -170,6 +163,12 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
     return arriving;
   };
   const hasUniqueLabels = target.storedAs !== undefined;
+  const differencesOf = ({ name }: OpenStore<Store>, old: KeyRecord, key: StoredKey, args: Partial<Args>) =>
+    foreignDifferences(old, {
+      device: name,
+      attributes: { ...usageOf(old.attributes), ...key.attributes },
+      requested: args.attributes,
+    });
   return creationsIn<Store>()({
     spec: { ...UNWRAP_KEY, input: INPUT, ...(hasUniqueLabels ? { unique: ['name'] } : {}) },
     async previewAll(open, calls, salt) {
@@ -185,22 +184,15 @@ function unwrapKey<Store extends KeyStore>(target: KeyTarget<Store>): StoreActio
         if (own.length > 0 || typeof key !== 'object') return own;
         // The plan compares the output `name` of all keys, and blocks the second key with a label.
         const name = hasUniqueLabels ? [{ ...note(''), outputs: { name: key.label } }] : [];
-        return [...name, ...(target.notes?.(open.store, key) ?? []).map(note)];
+        const [old, call = {}] = [like?.record, calls[index]];
+        const gains = old ? gainFindings(differencesOf(open, old, key, call), call['allow-lost']) : [];
+        return [...name, ...gains, ...(target.notes?.(open.store, key) ?? []).map(note)];
       });
     },
     async differences(open, { like, ...args }) {
       const key = like && arrivingKey(target, open.store, { ...args, like });
       if (like?.record === undefined || typeof key !== 'object') return [];
-      const { attributes } = like.record;
-      const uses = USAGE_ATTRIBUTES.filter(
-        (use) => (key.attributes[use] ?? attributes[use]) !== attributes[use] && use in attributes,
-      );
-      const reason = (use: Usage): string =>
-        `On ${open.name}, the type of a key decides its uses, so the copy ${attributes[use] ? 'lacks' : 'has'} these`;
-      return [
-        ...foreignDifferences(like.record, open.name, false),
-        ...(hasUniqueLabels ? uses.map((use) => keyDifference(use, attributes[use] === true, reason(use))) : []),
-      ];
+      return differencesOf(open, like.record, key, args);
     },
     target: requiredKey,
     async create(open, call) {

@@ -30,14 +30,15 @@ export async function examineCopy(context: GateContext, packed: Locator, copy: K
   const record = await holder.device.read(copy, { kcv: false });
   const conventions = conventionsOf(holder.settings);
   const { rsaPaddings: _, ...recorded } = conventions;
-  const users = valueIn(await new StateOnDevice(holder, copy, record).users());
+  const state = new StateOnDevice(holder, copy, record);
+  const users = valueIn(await state.users());
   const names = { old: packed, name: copy.locator, hasArrived: false };
   // Somebody may have renamed the copy since it was unpacked.
   const asPacked = { ...names, name: { ...copy.locator, label: packed.label } };
   return {
     adapter: holder.description.adapter,
     isSimulated: holder.description.trust === 'simulated',
-    uses: usesIn(record.attributes),
+    uses: usesIn(valueIn(await state.uses())?.attributes ?? {}),
     restrictions: restrictionsOn(conventions, record),
     unusableState: record.unusableState,
     isExportable: record.exportable,

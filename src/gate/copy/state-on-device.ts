@@ -1,6 +1,7 @@
 /** Answers for the uses, restrictions and users of a key that was just read from an open device. */
 import type { BoundDevice } from '../../device/adapter.ts';
 import { conventionsOf, type DeviceConventions } from '../../device/conventions.ts';
+import { withoutEncryption } from '../../device/properties/compare-keys.ts';
 import { isReadable, type KeyRecord, type KeyRef } from '../../primitives/keys/key-record.ts';
 import { HIDDEN, type Restrictions } from '../../primitives/keys/restrictions.ts';
 import { CANNOT_HAVE, type CopyState, type Fact, known, type SureFact, type Users, type Uses } from './description.ts';
@@ -40,7 +41,9 @@ export class StateOnDevice implements CopyState {
   }
 
   async uses(): Promise<SureFact<Uses>> {
-    return known(this.record);
+    const { record, holder } = this;
+    const isLimited = record.type === 'des3' && (await holder.device.onlyDecryptsTripleDes?.()) === true;
+    return known(isLimited ? { ...record, attributes: withoutEncryption(record) } : record);
   }
 
   async restrictions(): Promise<SureFact<Restrictions>> {

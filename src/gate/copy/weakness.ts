@@ -1,14 +1,22 @@
 /**
- * Says which uses and restrictions a copy or successor lacks. A loss is accepted only if people have named it. A notice
- * in a plan is not consent.
+ * Judges the differences between an old key and its copy or successor. A difference is accepted only if a playbook has
+ * asked for it or people have named it. A notice in a plan is not consent.
  */
 
-import type { BoundDevice } from '../../device/adapter.ts';
-import { conventionsOf } from '../../device/conventions.ts';
+import {
+  compareKeys,
+  consentTo,
+  gainsInWords,
+  isRestriction,
+  isUse,
+  type KeyDifference,
+  type NewKeyKind,
+  type OldProperties,
+} from '../../device/properties/compare-keys.ts';
 import { usersIn } from '../../primitives/keys/allowed-losses.ts';
-import { lostUses, neededUses } from '../../primitives/keys/idle-uses.ts';
+import { neededUses, ofSuccessor } from '../../primitives/keys/idle-uses.ts';
 import { type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
-import { HIDDEN, isAbility, lackedBy, ruleOf } from '../../primitives/keys/restrictions.ts';
+import { isAbility, ruleOf } from '../../primitives/keys/restrictions.ts';
 import type { KeyCause } from '../../records/plans/causes.ts';
 import { type CopyState, valueIn } from './description.ts';
 
@@ -24,16 +32,45 @@ export async function stateOf(copy: CopyState): Promise<KeyState> {
  * Returns the uses without which a successor does not do the job of its old key. If the type of the successor has
  * decided its uses, none is essential, and people can consent to each loss.
  */
-export async function essentialUses(oldUses: readonly Usage[], successor: CopyState): Promise<readonly Usage[]> {
+export async function essentialUses(
+  old: OldProperties,
+  oldUses: readonly Usage[],
+  successor: CopyState,
+): Promise<readonly Usage[]> {
   const isChosen = valueIn(await successor.hasChosenUses()) !== false;
-  return isChosen ? oldUses.filter((use) => use === 'decrypt' || use === 'sign') : [];
+  return isChosen ? neededUses(old, oldUses).filter((use) => use === 'decrypt' || use === 'sign') : [];
 }
 
-interface Expected extends Pick<KeyRecord, 'restrictions'> {
-  readonly uses: readonly Usage[];
+export interface Expected {
+  readonly old: OldProperties;
+  readonly kind: NewKeyKind;
+  /** True if `old` has only a part of the old key, so that the new key may have other restrictions besides. */
+  readonly isPartial?: true;
   /** The users who have the old key and lack the copy, by their names in `allow_lost`. */
   readonly lostUsers?: readonly string[];
 }
+
+/**
+ * Describes the old key with the `uses` that it has ever had, because a retirement switches them off. A key without any
+ * known use may have been retired with a state directory that is lost, so nothing shows which uses it refused.
+ */
+export function expectedOf(record: KeyRecord, uses: readonly Usage[], kind: NewKeyKind): Expected {
+  const { class: keyClass, type, algorithm, rights } = record;
+  const attributes = { ...record.attributes };
+  for (const use of USAGE_ATTRIBUTES) {
+    if (uses.includes(use)) attributes[use] = true;
+    else if (uses.length === 0) delete attributes[use];
+  }
+  const restrictions = kind === 'copy' ? record.restrictions : ofSuccessor(record);
+  return { old: { class: keyClass, type, algorithm, rights, attributes, restrictions }, kind };
+}
+
+/** Asks only that the new key has these uses. */
+export const onlyUses = ({ class: keyClass, type, algorithm }: OldProperties, uses: readonly Usage[]): Expected => ({
+  old: { class: keyClass, type, algorithm, attributes: Object.fromEntries(uses.map((use) => [use, true])) },
+  kind: 'copy',
+  isPartial: true,
+});
 
 export interface Weakness {
   readonly finding: 'lost-use' | 'lost-restriction';
@@ -64,29 +101,48 @@ export function lacking(lost: readonly string[]): string {
 
 export const PUBLIC_USES: readonly Usage[] = ['encrypt', 'verify', 'wrap'];
 
-/** Returns the uses that a successor on this device needs. On a token, the public key has some uses of a pair. */
-export function usesToInherit(old: KeyRecord, uses: readonly Usage[], { settings }: BoundDevice): readonly Usage[] {
-  const ofPublicKey = old.class === 'private' && conventionsOf(settings).isToken ? PUBLIC_USES : [];
-  return neededUses(old, uses, 'successor').filter((use) => !ofPublicKey.includes(use));
+/** Returns the differences that need consent, except the gains that the `attributes` of a playbook have asked for. */
+function questionsAbout(
+  key: KeyState,
+  { old, kind, isPartial }: Expected,
+  requested: readonly string[] = [],
+): readonly KeyDifference[] {
+  // Outside a token, the value of every exportable key can be read.
+  const isRead = key.attributes.token === undefined && requested.includes('extractable');
+  const isRequested = ({ attribute }: KeyDifference): boolean =>
+    requested.includes(attribute) || (attribute === 'sensitive' && isRead);
+  return compareKeys(old, key, kind).filter(
+    (each) => consentTo(each) !== null && !(isGain(each) && isRequested(each)) && !(isPartial && each.from === 'none'),
+  );
 }
 
-/** Returns the names in `allow_lost` of all that the key lacks. */
-export const lossesOf = (key: KeyState, expected: Expected): readonly string[] => [
-  ...lackedUses(key, expected),
-  ...lackedRestrictions(key, expected),
+const isGain = ({ attribute, effect }: KeyDifference): boolean => effect === 'can-do-more' && !isRestriction(attribute);
+
+const wordsFor = (differences: readonly KeyDifference[]): readonly string[] => [
+  ...new Set(differences.flatMap((each) => consentTo(each) ?? [])),
 ];
 
-function lackedUses(copy: KeyState, { uses, lostUsers = [], restrictions = {} }: Expected): readonly string[] {
-  const abilities = lackedBy(copy.restrictions ?? {}, restrictions).filter(isAbility);
-  return [...lostUses(uses, copy.attributes), ...abilities, ...lostUsers];
+/** The words that accept differences. `differs` has those from the playbook, and `allowed` those from people. */
+export interface Consent {
+  readonly differs?: readonly string[] | undefined;
+  readonly allowed?: readonly string[] | undefined;
 }
 
-const lackedRestrictions = (copy: KeyState, { restrictions = {} }: Expected): ReturnType<typeof lackedBy> =>
-  lackedBy(copy.restrictions ?? {}, restrictions).filter((name) => !isAbility(name));
+/** Returns the words in `allow_lost` that the differences of the key need. */
+export const lossesOf = (key: KeyState, expected: Expected, consent: Consent = {}): readonly string[] => [
+  ...wordsFor(questionsAbout(key, expected, consent.differs)),
+  ...(expected.lostUsers ?? []),
+];
 
-/** Returns the names in `allowed` that the copy really lacks. */
-export function waivedLosses(copy: KeyState, expected: Expected, allowed: readonly string[]): readonly string[] {
-  return lossesOf(copy, expected).filter((name) => allowed.includes(name));
+const accepts = ({ differs = [], allowed = [] }: Consent, word: string | null): boolean =>
+  word !== null && (differs.includes(word) || allowed.includes(word));
+
+/** Returns the words of the consent that the key really needs. */
+export function waivedLosses(key: KeyState, expected: Expected, consent: Consent): readonly string[] {
+  const isUnreadable = expected.old.restrictions?.readable !== undefined && key.restrictions?.readable === undefined;
+  return [...lossesOf(key, expected, consent), ...(isUnreadable ? ['readable'] : [])].filter((word) =>
+    accepts(consent, word),
+  );
 }
 
 /** Sorts the accepted losses. `differs` has the names from the playbook, and `allowed` those from people. */
@@ -103,27 +159,43 @@ export function byOrigin(
 export const takenInWords = (taken: readonly Usage[]): string =>
   `${lacking(taken)}, because its playbook has switched that off`;
 
-/**
- * `allowed` lists the uses and restrictions that the copy may lack. If the device of the copy does not report a use,
- * that use counts as lost.
- */
-export function weaknessOf(copy: KeyState, expected: Expected, allowed: readonly string[]): Weakness | null {
-  if (copy.unusableState !== undefined)
-    return { finding: 'lost-use', reason: `cannot be used (${copy.unusableState})` };
-  const { restrictions = {} } = expected;
-  const lost = lackedUses(copy, expected).filter((name) => !allowed.includes(name));
-  const dropped = lackedRestrictions(copy, expected).filter((name) => !allowed.includes(name));
-  if (dropped.length === 0) return lost.length > 0 ? { finding: 'lost-use', reason: lacking(lost), lost } : null;
-  const cause = { code: 'lacks-input', question: 'lost-restrictions', values: [...lost, ...dropped] } as const;
+export function weaknessOf(key: KeyState, expected: Expected, consent: Consent): Weakness | null {
+  if (key.unusableState !== undefined) return { finding: 'lost-use', reason: `cannot be used (${key.unusableState})` };
+  const open = questionsAbout(key, expected, consent.differs).filter((each) => !accepts(consent, consentTo(each)));
+  const isLoss = ({ attribute, effect }: KeyDifference): boolean =>
+    effect === 'can-do-less' && (isUse(attribute) || isAbility(attribute));
+  const users = (expected.lostUsers ?? []).filter((name) => !accepts(consent, name));
+  const lost = [...wordsFor(open.filter(isLoss)), ...users];
+  const others = open.filter((each) => !isLoss(each));
+  if (others.length === 0) return lost.length > 0 ? { finding: 'lost-use', reason: lacking(lost), lost } : null;
+  const words = wordsFor(others);
+  const cause = { code: 'lacks-input', question: 'lost-restrictions', values: [...lost, ...words] } as const;
   if (lost.length > 0) return { finding: 'lost-use', reason: lacking(lost), cause };
-  const isUnread = dropped.some((each) => restrictions[each] === HIDDEN || copy.restrictions?.[each] === HIDDEN);
-  const names = dropped.join(', ');
-  const reason = isUnread
-    ? `may lack the restriction ${names}, because a value cannot be read`
-    : `lacks the restriction ${names}`;
   return {
     finding: 'lost-restriction',
-    reason: `${reason}; to accept that, add ${dropped.join(',')} to the input allow_lost`,
+    reason: `${limitsInWords(others)}; to accept that, add ${words.join(',')} to the input allow_lost`,
     cause,
   };
+}
+
+/** Returns the end of a sentence about a new key that has other limits than its old key. */
+function limitsInWords(differences: readonly KeyDifference[]): string {
+  const named = (fits: (each: KeyDifference) => boolean): string =>
+    differences.flatMap((each) => (isRestriction(each.attribute) && fits(each) ? each.attribute : [])).join(', ');
+  const dropped = named(({ attribute, effect }) => effect === 'can-do-more' && !isAbility(attribute));
+  const widened = named(({ attribute }) => isAbility(attribute));
+  const added = named(({ effect }) => effect === 'can-do-less');
+  const gains = differences.filter(isGain);
+  const isUnread = differences.some(({ from, to }) => from === 'unknown' || to === 'unknown');
+  return [
+    dropped &&
+      (isUnread
+        ? `may lack the restriction ${dropped}, because a value cannot be read`
+        : `lacks the restriction ${dropped}`),
+    widened && `has more ${widened} than its old key`,
+    added && `has the restriction ${added}, which its old key lacks`,
+    gains.length > 0 && `can ${gainsInWords(gains)}, which its old key cannot`,
+  ]
+    .filter(Boolean)
+    .join(', and ');
 }

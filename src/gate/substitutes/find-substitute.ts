@@ -21,9 +21,8 @@ import {
 import { FOREIGN_PUBLIC_KEY, needsPairProof, ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
 import { whyStale } from '../../device/receipts.ts';
 import { sameFingerprint } from '../../primitives/keys/fingerprint.ts';
-import { neededUses, ofSuccessor } from '../../primitives/keys/idle-uses.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../primitives/keys/key-record.ts';
-import { isAbility, UNSPENT_USES, withoutRestrictions } from '../../primitives/keys/restrictions.ts';
+import { isAbility, RESTRICTION_NAMES, UNSPENT_USES } from '../../primitives/keys/restrictions.ts';
 import { unfinishedSuccessor } from '../../records/ledger/arrival-facts.ts';
 import type { Arrival } from '../../records/ledger/facts.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
@@ -33,10 +32,12 @@ import { lostUsers } from '../copy/lost-users.ts';
 import { StateOnDevice } from '../copy/state-on-device.ts';
 import {
   byOrigin,
+  type Consent,
   essentialUses,
+  expectedOf,
   lacking,
+  onlyUses,
   stateOf,
-  usesToInherit,
   type Weakness,
   waivedLosses,
   weaknessOf,
@@ -263,7 +264,8 @@ async function judgeCandidate(
     return noSubstitute('other-key', `the key with its name on ${name} has other material${way}`);
   }
   const allowed = [...(known?.by.differs ?? []), ...allowedLosses];
-  const { weakness, waived, users } = await compareUses(search, new StateOnDevice(holder, key, copy), allowed, holder);
+  const consent = { differs: known?.by.differs, allowed: allowedLosses };
+  const { weakness, waived, users } = await compareUses(search, new StateOnDevice(holder, key, copy), consent, holder);
   const wasCompared = match === null && isKnown && known?.isCompared === true && known.state === 'holds';
   const isStillSame =
     wasCompared && search.own !== undefined && (await sharesLaterVersion(old, copy.locator, [search.own, index]));
@@ -292,16 +294,16 @@ interface Comparison {
 async function compareUses(
   search: SubstituteSearch,
   copy: CopyState,
-  allowed: readonly string[],
+  consent: Consent,
   holder?: BoundDevice,
 ): Promise<Comparison> {
   const { old } = search;
   const [state, users] = [await stateOf(copy), await usersWithout(search, copy)];
-  const uses = neededUses(old.record, old.uses, 'copy');
   const isLater = (name: string): boolean => holder !== undefined && isSetLater(name, old.bound, holder);
   const restrictions = old.record.restrictions && withoutRestrictions(old.record.restrictions, isLater);
-  const expected = { uses, restrictions, lostUsers: users };
-  return { weakness: weaknessOf(state, expected, allowed), waived: waivedLosses(state, expected, allowed), users };
+  const record = Object.assign({}, old.record, { restrictions });
+  const expected = Object.assign(expectedOf(record, old.uses, 'copy'), { lostUsers: users });
+  return { weakness: weaknessOf(state, expected, consent), waived: waivedLosses(state, expected, consent), users };
 }
 
 async function usersWithout({ old, ignoresUsers }: SubstituteSearch, copy: CopyState): Promise<readonly string[]> {
@@ -410,28 +412,27 @@ async function successorOn(index: DeviceIndex, search: SubstituteSearch, known: 
   const successor = await holder.device.read(key, { kcv: false });
   const described = new StateOnDevice(holder, key, successor);
   // The loss of a further use leaves it the successor, and is reported below.
-  const main = (await essentialUses(old.uses, described)).slice(0, 1);
-  const weakness = weaknessOf(successor, { uses: main }, known.by.differs);
+  const main = (await essentialUses(old.record, old.uses, described)).slice(0, 1);
+  const weakness = weaknessOf(successor, onlyUses(old.record, main), { differs: known.by.differs });
   if (weakness !== null || usesIn(successor.attributes).length === 0)
     return noSubstitute('lost-successor', `its successor on ${name} ${weakness?.reason ?? 'has no use left'}`);
   const users = await usersWithout(search, described);
-  const uses = usesToInherit(old.record, old.uses, holder);
-  const expected = {
-    uses,
-    lostUsers: users,
-    restrictions: search.ignoresUsers ? {} : ofSuccessor(old.record),
-  };
+  const expected = search.ignoresUsers
+    ? onlyUses(old.record, old.uses)
+    : Object.assign(expectedOf(old.record, old.uses, 'successor'), { lostUsers: users });
+  const consent = { differs: known.by.differs, allowed: search.allowedLosses };
   const allowed = [...known.by.differs, ...(search.allowedLosses ?? [])];
-  // Lost uses are reported alone, because a key that lacks both would count as lost, and it is still the successor.
-  const abilities = withoutRestrictions(expected.restrictions, (each) => !isAbility(each));
   const state = await stateOf(described);
+  // Lost uses are reported alone, because a key that lacks both would count as lost, and it is still the successor.
+  const restrictions = RESTRICTION_NAMES.filter((each) => !isAbility(each));
   const lack =
-    weaknessOf(state, { ...expected, restrictions: abilities }, allowed) ?? weaknessOf(state, expected, allowed);
+    weaknessOf(state, expected, { ...consent, allowed: [...allowed, ...restrictions] }) ??
+    weaknessOf(state, expected, consent);
   const read = { on: index, locator: known.locator, record: successor, key };
   const found = { kind: 'successor', basis: 'recorded-successor', ...read } as const;
   const unshared = lacksUser(users, allowed) ? key.locator : undefined;
   if (lack !== null) return { ...found, ...lack, reason: `its successor on ${name} ${lack.reason}`, unshared };
-  const losses = byOrigin(waivedLosses(state, expected, allowed), known.by.differs, search.allowedLosses ?? []);
+  const losses = byOrigin(waivedLosses(state, expected, consent), known.by.differs, search.allowedLosses ?? []);
   return { ...found, finding: 'replaced', reason: `its successor is on ${name}`, ...losses };
 }
 
@@ -488,7 +489,7 @@ async function receiptOn(index: DeviceIndex, search: SubstituteSearch): Promise<
   if (examined === undefined) return receipt;
 
   const copy = new InReceipt(index.bound, examined);
-  const { weakness, waived } = await compareUses(search, copy, search.allowedLosses ?? []);
+  const { weakness, waived } = await compareUses(search, copy, { allowed: search.allowedLosses });
   if (weakness === null) return { ...receipt, waived };
   const lack = `its copy ${copy.place} ${weakness.reason}`;
   return examined.unusableState === undefined

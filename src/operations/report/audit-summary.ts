@@ -163,7 +163,7 @@ export function auditSummary(verdicts: readonly DeviceVerdict[], all: AllRuns): 
     ['Who signed', signerLines(records)],
     ['Plaintext', plaintext],
     ['Exportable copies', exportableLines(exposures)],
-    ['Ciphertexts', [...exposures.otherFormats]],
+    ['Differences', [...exposures.differences]],
     ['Overrides', overrideSentences(records)],
   ])}</div>`;
 }

@@ -53,12 +53,19 @@ export interface PlanDocument {
   readonly createdAt: string;
 }
 
-/** An attribute that copies will not share with their sources. */
+/** A property in which copies or successors will differ from their old objects. */
 export interface PlannedDifference {
   readonly object: 'key' | 'public key' | 'certificate' | 'data object';
   readonly attribute: string;
-  /** The value on the source: `true`, `false`, `set` or `unknown`. */
+  /** The value on the source: `true`, `false`, `set`, `none` or `unknown`. */
   readonly from: string;
+  /** The value on the new object, in the same words, or `other`. Absent in plans of releases up to 0.8.0. */
+  readonly to?: string | undefined;
+  readonly effect: 'can-do-less' | 'can-do-more' | 'none';
+  /** True if the playbook, an input or a decision asks for the new value. */
+  readonly isRequested?: true | undefined;
+  /** The names of the first objects, unless the difference has no effect. */
+  readonly names?: readonly string[] | undefined;
   readonly reason: string;
   /** The number of objects with this difference. */
   readonly count: number;
@@ -322,6 +329,7 @@ export interface Decision {
     | 'trust-statement'
     | 'unused'
     | 'allow-lost'
+    | 'extractable'
     | 'hmac-hash'
     | 'kms-usage'
     | 'subject';
@@ -453,6 +461,8 @@ export interface StageDocument {
   readonly renamed: number;
   readonly mechanisms: Readonly<Record<string, number>>;
   readonly trials: readonly Trial[];
+  /** The `differences` as data. */
+  readonly diff: readonly PlannedDifference[];
   readonly differences: readonly string[];
   /** Sentences about the objects and files that the stage creates, changes or destroys for good. */
   readonly effects?: readonly string[];

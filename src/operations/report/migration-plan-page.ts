@@ -72,9 +72,8 @@ function whatIsFinal(working: readonly SavedStage[]): readonly string[] {
     const { head } = stage.plan;
     const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
     const sentences = [
-      // A change board can do nothing with the name of an input.
-      ...finalSentences({ ...head, inputs: {} }),
-      ...notableDifferences(head).map((text) => `Copies differ for ${text}`),
+      ...finalSentences(head),
+      ...notableDifferences(head).map((text) => `Difference: ${text}`),
       ...steps
         .filter(({ pointOfNoReturn, deletes }) => pointOfNoReturn && deletes !== 'temporary')
         .map(({ summary, device }) => `This step on ${device} is final: ${summary}.`),

@@ -1,6 +1,7 @@
 /** Describes a plan for other programs. */
 
 import { canaryName } from '../../playbook/canary-kinds.ts';
+import { differencesAsJson } from '../../records/plans/difference-sentences.ts';
 import { effectsOfItem } from '../../records/plans/effects.ts';
 import { finalSentences } from '../../records/plans/final-sentences.ts';
 import { listingJson } from '../../records/plans/key-list.ts';
@@ -44,7 +45,7 @@ export function planJson({ head, items }: Plan): PlanDocument {
     inputs: head.inputs,
     blocks: head.blocks,
     warnings: head.warnings,
-    differences: head.differences ?? [],
+    differences: differencesAsJson(head),
     version: head.version,
     createdAt: head.createdAt,
   };

@@ -63,10 +63,11 @@ function whyOtherInputs({ plan, playbook }: PlannedStage, { inputs }: Choices): 
   const { migrationPlan, typedInputs } = plan;
   const saved = migrationPlan?.fileInputs;
   if (typedInputs === undefined || (migrationPlan !== undefined && saved === undefined)) return null;
+  const { sets, ignores } = STAGES[stageOf(plan) as StageName];
   for (const [name, spec] of Object.entries(playbook.inputs)) {
     if (spec.type === 'secret' || spec.type === 'path' || typedInputs.includes(name)) continue;
     // The stage sets these inputs itself.
-    if (name === 'prefix' || name === 'also_extractable' || name === STAGES[stageOf(plan) as StageName].sets) continue;
+    if (name === 'prefix' || name === 'also_extractable' || name === sets || name === ignores) continue;
     const text = inputs[name];
     const value = text === undefined ? spec.default : readInput(text, spec, undefined);
     const isChanged = saved === undefined ? value !== plan.inputs[name] : text !== saved[name];

@@ -1,8 +1,9 @@
 /** Collects the facts about key material that auditors ask for: plaintext, and copies that can be exported. */
 
-import { OWN_FORMAT } from '../../device/properties/differences.ts';
 import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
-import { isEscrow, itemName, type PlanDevice, type PlanHead } from '../../records/plans/model.ts';
+import { inputsFor } from '../../records/plans/decision.ts';
+import { differenceSentences, hasEffect } from '../../records/plans/difference-sentences.ts';
+import { isEscrow, itemName, type PlanDevice, type PlanHead, type PlanItem } from '../../records/plans/model.ts';
 import { isForPeople, type Work, workOf } from '../../records/plans/work.ts';
 import type { RunRecord } from './run-record.ts';
 
@@ -38,8 +39,8 @@ export class Exposures {
   readonly packingRuns: string[] = [];
   /** The runs that have created keys, and whose inputs do not say whether these are exportable. */
   readonly unclearRuns: string[] = [];
-  /** Sentences about new keys that have another format of ciphertext than their old keys. */
-  readonly otherFormats = new Set<string>();
+  /** The diffs of the plans whose runs have created keys. */
+  readonly differences = new Set<string>();
 
   /** May read the items of the record, so its journal must be open. */
   async add(record: RunRecord): Promise<void> {
@@ -47,22 +48,21 @@ export class Exposures {
     if (plan.exposesPlaintext) this.plaintext.push(await plaintextRunOf(record));
     const { kind, noun } = workOf(plan);
     if (noun !== 'key' || counts.migrated + (counts.replaced ?? 0) + counts.needsAttention === 0) return;
-    for (const { attribute, reason } of plan.differences ?? [])
-      if (attribute === OWN_FORMAT)
-        this.otherFormats.add(`Some new keys have another format of ciphertext than their old keys. ${reason}.`);
+    for (const sentence of differenceSentences(plan.differences?.filter(hasEffect)))
+      this.differences.add(`Planned in run ${run}: ${sentence}`);
     if (kind === 'pack' || kind === 'package') this.packingRuns.push(run);
     if (kind !== 'move' && kind !== 'replace' && kind !== 'other') return;
-    const isExportable = makesExportableKeys(plan);
-    if (isExportable === undefined) this.unclearRuns.push(run);
-    else if (isExportable) await this.#addExportable(record);
+    await this.#addExportable(record);
   }
 
   async #addExportable({ run, plan, items }: RunRecord): Promise<void> {
     const kind = kindOfNewKeys(plan);
     for await (const stored of items(['migrated', 'replaced', 'needs-attention'])) {
+      const isExportable = isExportableItem(plan, stored.item);
+      if (isExportable === false) continue;
       const serial = targetKeyOf(stored)?.locator.serial;
       const device = plan.devices.find((each) => each.serial === serial);
-      if (device !== undefined) this.#groupOf(device, kind).labels.push(itemName(stored.item));
+      if (device !== undefined && isExportable) this.#groupOf(device, kind).labels.push(itemName(stored.item));
       else if (!this.unclearRuns.includes(run)) this.unclearRuns.push(run);
     }
   }
@@ -93,9 +93,10 @@ function kindOfNewKeys(plan: PlanHead): ExportableKeys['kind'] {
 }
 
 /** Returns undefined if the plan does not say. */
-function makesExportableKeys(plan: PlanHead): boolean | undefined {
-  if (isEscrow(plan)) return true;
-  const choices = EXPORT_INPUTS.map((name) => plan.inputs[name]).filter((value) => typeof value === 'boolean');
+function isExportableItem(plan: PlanHead, { isExportable, source }: PlanItem): boolean | undefined {
+  if (isExportable === true || isEscrow(plan)) return true;
+  const inputs = source.kind === 'key' ? inputsFor(plan.inputs, source) : plan.inputs;
+  const choices = EXPORT_INPUTS.map((name) => inputs[name]).filter((value) => value !== undefined);
   if (choices.length > 0) return choices.includes(true);
   // AWS KMS never exports key material.
   const isForKms = plan.each.some(({ establishes }) => establishes === 'service-copy');

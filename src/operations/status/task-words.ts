@@ -5,6 +5,7 @@
 
 import { relative } from 'node:path';
 import { canReencryptFiles, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { GAIN_CONSENT } from '../../device/properties/compare-keys.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
 import { whyNoStatement } from '../../playbook/answers/statement.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
@@ -54,9 +55,6 @@ export function needInWords(task: Task, { from, to }: Record<'from' | 'to', { re
   }
 }
 
-const KEEP_READABLE =
-  ' To keep values readable on a PKCS#11 device, set keep: sensitive and extractable: true instead.';
-
 type Words = (task: Task, migration: FollowedMigration) => string;
 
 const WORDS: Readonly<Record<TaskKind, Words>> = {
@@ -74,8 +72,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
     `Name the YubiHSM domains of ${which(task, 'key')} in the input domains. Every application in these domains can use the new keys, and nobody can change that later.`,
   'lost-certificates': (task, migration) =>
     `The certificates of ${which(task, 'key')} cannot be stored with the new keys. To keep them as files in "${here(migration.choices.certificates)}" instead, set without_certificates.`,
-  'lost-restrictions': (task) =>
-    `${which(task, 'key')} ${task.objects.every(({ hasArrived }) => hasArrived) ? 'arrived' : 'can move only'} without ${task.values.join(', ')}. Accept that with allow-lost, or give ${them(task)} the disposition "leave".${task.values.includes('readable') ? KEEP_READABLE : ''}`,
+  'lost-restrictions': lostRestrictions,
   'other-hash': (task, { to }) =>
     `On "${to.name}", the hash of ${which(task, 'HMAC key')} is not the one that is named.`,
   'not-prepared-key': (task, { to }) =>
@@ -189,6 +186,14 @@ function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
     ? `Before retire destroys ${them(task)}, a person must say in the statement "unused" that no application uses ${them(task)}.`
     : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}. Step 2 then needs the statement "unused".`;
   return `keyferry cannot switch off ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
+}
+
+function lostRestrictions(task: Task): string {
+  const state = task.objects.every(({ hasArrived }) => hasArrived) ? 'arrived' : 'can move only';
+  const gain = task.values.includes(GAIN_CONSENT)
+    ? ` Without ${GAIN_CONSENT}, a new key can do more than its old key.`
+    : '';
+  return `${which(task, 'key')} ${state} without ${task.values.join(', ')}.${gain} Accept that with allow-lost, or give ${them(task)} the disposition "leave".`;
 }
 
 function lostUses(task: Task): string {

@@ -123,9 +123,14 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'unused: All applications use the new device since 3 May, says the Payments team',
   ),
   'allow-lost': decision(
-    CHECK,
-    'It accepts that a copy or successor lacks the named uses or restrictions of the old key. The screen that asks for it names the words. The input allow_lost accepts them for all keys, and the words of both add up.',
+    '8-reference/allow-lost.md',
+    'It accepts that a copy or successor differs from its old key in the named ways. The screen that asks for it names the words. The input allow_lost accepts them for all keys, and the words of both add up.',
     'allow-lost: sign, verify',
+  ),
+  extractable: decision(
+    '2-move/mechanisms.md',
+    'With false, nobody can ever export or read the copy of the key, except its escrow copy. With true, its copy or its successor is exportable. Without this decision, a copy between HSMs is like its key, and a successor is non-exportable. The input "extractable" says the same for all copies, but never for a successor.',
+    'extractable: false',
   ),
   'hmac-hash': decision(
     KMS,
@@ -163,7 +168,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     '8-reference/migration-file.md',
     'It has the settings that apply to all keys of the migration. A decision about a key takes precedence.',
     'inputs:',
-    '  extractable: true',
+    '  extractable: false',
   ),
   'without-switch-off': field(
     RETIRE,

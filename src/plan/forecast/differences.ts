@@ -1,20 +1,18 @@
-/** Counts the attributes that will differ on the copies of a plan, and puts them into sentences. */
+/** Counts the differences between the old and the new keys of a plan. */
 
-import { type Difference, isHistory } from '../../device/properties/differences.ts';
-import { isAbility } from '../../primitives/keys/restrictions.ts';
-import { groupBy } from '../../primitives/lists-by-key.ts';
-import { MAX_NAMED_KEYS, usesInWords } from '../../records/plans/lost-uses.ts';
+import type { Difference } from '../../device/properties/differences.ts';
+import { effectOf } from '../../records/plans/difference-sentences.ts';
+import { isLostUse, MAX_NAMED_KEYS, usesInWords } from '../../records/plans/lost-uses.ts';
 import type { CountedDifference } from '../../records/plans/model.ts';
-
-export const lossesByUsage = (differences: readonly Difference[]): readonly Difference[] =>
-  differences.filter(({ usage }) => usage !== undefined);
 
 /** Returns the note for an item whose new key gets one usage and so loses uses, or undefined. */
 export function lostUseNote(differences: readonly Difference[]): string | undefined {
-  const losses = lossesByUsage(differences);
+  const losses = differences.filter((each) => each.usage !== undefined && isLostUse(each));
   const [first] = losses;
   return first && `gets the usage ${first.usage} for ever, and will not be able to ${usesInWords(losses)}`;
 }
+
+const ORDER: readonly Difference['effect'][] = ['can-do-more', 'can-do-less', 'none'];
 
 export class DifferenceCounter {
   readonly #counted = new Map<string, CountedDifference>();
@@ -22,51 +20,29 @@ export class DifferenceCounter {
 
   /** `keyName` is the name of the item for people. */
   add(differences: readonly Difference[], keyName: string): void {
-    const allLost = lossesByUsage(differences)
-      .map(({ attribute }) => attribute)
-      .join();
-    for (const { object, attribute, from, reason, shared, usage } of differences) {
+    for (const { object, attribute, from, to, effect, reason, isRequested, shared, usage } of differences) {
       if (shared !== undefined && this.#shared.has(`${shared}/${attribute}`)) continue;
       if (shared !== undefined) this.#shared.add(`${shared}/${attribute}`);
-      const one = {
-        object,
-        attribute,
-        from,
-        reason,
-        count: 1,
-        ...(object === 'key' && isAbility(attribute) && { names: [keyName] }),
-      };
-      this.addCounted(usage === undefined ? one : Object.assign(one, { usage, allLost, names: [keyName] }));
+      const one = { object, attribute, from, to, effect, reason, count: 1 };
+      if (effect !== 'none') {
+        const alike = differences.filter((each) => each.reason === reason && each.effect === effect);
+        const allLost = alike.map((each) => each.attribute).join();
+        Object.assign(one, { allLost, names: [keyName] }, isRequested && { isRequested }, usage && { usage });
+      }
+      this.addCounted(one);
     }
   }
 
   addCounted(added: CountedDifference): void {
-    const { object, attribute, from, reason, allLost, count, names } = added;
-    const kind = [object, attribute, from, reason, allLost].join('\n');
+    const { object, attribute, from, effect, reason, allLost, count, names } = added;
+    const kind = [object, attribute, from, effect, reason, allLost].join('\n');
     const earlier = this.#counted.get(kind);
     const named = names && { names: [...(earlier?.names ?? []), ...names].slice(0, MAX_NAMED_KEYS) };
     this.#counted.set(kind, Object.assign({}, added, { count: count + (earlier?.count ?? 0) }, named));
   }
 
-  /** The history of keys comes last, because no application depends on it. */
+  /** Gains come first, and the differences without an effect last. */
   get counted(): readonly CountedDifference[] {
-    return [...this.#counted.values()].sort((a, b) => Number(isHistory(a)) - Number(isHistory(b)));
+    return [...this.#counted.values()].sort((a, b) => ORDER.indexOf(effectOf(a)) - ORDER.indexOf(effectOf(b)));
   }
-}
-
-/** Attributes that differ for the same reason on the same number of objects share a sentence. */
-export function differenceSentences(differences: readonly CountedDifference[] = []): readonly string[] {
-  const groups = groupBy(
-    differences,
-    ({ object, reason, count, allLost }) => `${object}/${count}/${reason}/${allLost}`,
-  );
-  return [...groups.values()].flatMap((group) => {
-    const [first] = group;
-    if (first === undefined) return [];
-    const { object, count, reason } = first;
-    const values = group.map(({ attribute, from }) => (from === 'set' ? attribute : `${attribute}=${from}`));
-    return [
-      `${count.toLocaleString('en-US')} ${object}${count === 1 ? '' : 's'} with ${values.join(', ')}: ${reason}.`,
-    ];
-  });
 }

@@ -1,16 +1,14 @@
 /** Picks out what people must read before they agree to a plan. It is derived from the plan, so no digest covers it. */
 
-import { isOfEveryImport } from '../../device/properties/differences.ts';
 import { KeyNotes } from '../../device/properties/key-notes.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { pinnedDocument } from '../../records/plans/digest.ts';
-import { finalSentences, isFixedHash, isLocking, isOwnFormat } from '../../records/plans/final-sentences.ts';
-import { isLostUse } from '../../records/plans/lost-uses.ts';
+import { finalSentences, notableDifferences } from '../../records/plans/final-sentences.ts';
 import { type CountedDifference, itemName, type Plan, type PlanHead } from '../../records/plans/model.ts';
 import { fillsExistingKeys, workOf } from '../../records/plans/work.ts';
-import { DifferenceCounter, differenceSentences } from './differences.ts';
+import { DifferenceCounter } from './differences.ts';
 
-export { finalSentences };
+export { finalSentences, notableDifferences };
 
 /** True if a step of the plan is final or destroys something, apart from the run's own temporary objects. */
 export function removesAnything({ prepare, each, afterEach = [], finally: last }: PlanHead): boolean {
@@ -20,12 +18,9 @@ export function removesAnything({ prepare, each, afterEach = [], finally: last }
 }
 
 /** Like `finalSentences`, for the stages of a migration. A sentence that several stages share counts all their keys. */
-export function finalSentencesOfAll(heads: readonly PlanHead[], { namesInputs = true } = {}): readonly string[] {
+export function finalSentencesOfAll(heads: readonly PlanHead[]): readonly string[] {
   const working = heads.filter(({ summary }) => summary.move > 0);
-  const alike = groupBy(
-    working,
-    (head) => `${workOf(head).kind}/${head.inputs.extractable}/${fillsExistingKeys(head)}`,
-  );
+  const alike = groupBy(working, (head) => `${workOf(head).kind}/${fillsExistingKeys(head)}`);
   return [...alike.values()].flatMap(([first, ...others]) => {
     if (first === undefined) return [];
     const together = {
@@ -33,7 +28,7 @@ export function finalSentencesOfAll(heads: readonly PlanHead[], { namesInputs = 
       effects: [first, ...others].flatMap((head) => head.effects ?? []),
       differences: summed([first, ...others].flatMap((head) => head.differences ?? [])),
     };
-    return finalSentences(together, { namesInputs });
+    return finalSentences(together);
   });
 }
 
@@ -42,14 +37,6 @@ function summed(differences: readonly CountedDifference[]): readonly CountedDiff
   for (const difference of differences) counter.addCounted(difference);
   return counter.counted;
 }
-
-/** Leaves out the differences that `finalSentences` has, and those that every import has. */
-export const notableDifferences = ({ differences = [] }: PlanHead): readonly string[] =>
-  differenceSentences(
-    differences.filter(
-      (each) => ![isLocking, isLostUse, isOwnFormat, isFixedHash, isOfEveryImport].some((is) => is(each)),
-    ),
-  );
 
 /** Sums up the notes about the items that move, except those that only repeat what the plan is for. */
 export function notableNotes({ items }: Plan, noun: string): KeyNotes {

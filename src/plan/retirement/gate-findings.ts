@@ -2,12 +2,11 @@
 
 import type { BoundDevice, Finding } from '../../device/adapter.ts';
 import { identityOf } from '../../device/proof/material.ts';
-import { lossesOf, usesToInherit } from '../../gate/copy/weakness.ts';
+import { expectedOf, lossesOf } from '../../gate/copy/weakness.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { statementBehind, type Verdict, warningsIn } from '../../gate/verdict.ts';
 import type { Step } from '../../playbook/model.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { ofSuccessor } from '../../primitives/keys/idle-uses.ts';
 import {
   isKeyRef,
   type KeyRecord,
@@ -200,13 +199,10 @@ export async function withNamesakeJudged(
 }
 
 async function weaknessOfAdopted(old: KeyRecord, holder: BoundDevice, key: KeyRef): Promise<string | null> {
-  const expected = {
-    uses: usesToInherit(old, usesIn(old.attributes), holder),
-    restrictions: ofSuccessor(old),
-  };
+  const expected = expectedOf(old, usesIn(old.attributes), 'successor');
   const lost = lossesOf(await holder.device.read(key, { kcv: false }), expected);
   if (lost.length === 0) return null;
-  return `its adopted successor lacks ${lost.join(', ')}, so the old key is needed until allow_lost accepts that`;
+  return `its adopted successor differs in ${lost.join(', ')}, so the old key is needed until allow_lost accepts that`;
 }
 
 function refusalOf(name: string, holder: BoundDevice, findings: readonly Finding[]): Finding {

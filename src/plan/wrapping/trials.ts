@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { type TriesRoutes, triesRoutes } from '../../device/abilities.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
+import { requestedAttributes } from '../../device/kit/kept-protection.ts';
 import { prove } from '../../device/proof/prove.ts';
 import { kindName, type Obstacle, type Trial, type TrialRequest, type Tried } from '../../device/trial.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
@@ -88,7 +89,7 @@ export class Trials {
       const args = previewArguments(unwrap, scope);
       const own = { class: keyClass, type, bits, curve, algorithm, usage: usageOf(record.attributes) };
       const kind = losesHmacType(record, args['allow-lost']) ? { ...own, ...GENERIC_SECRET } : own;
-      const requested = keyAttributes(args.attributes as Record<string, boolean> | undefined);
+      const requested = keyAttributes(requestedAttributes(args));
       const arriving = { private: true, sensitive: true, extractable: false, ...requested };
       trials.push(await this.try(ends, { kind, mechanism: name, kekMechanism, pairBits, arriving }));
     }

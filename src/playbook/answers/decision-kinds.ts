@@ -64,6 +64,12 @@ const KINDS = {
     }),
     input: 'allow_lost',
   },
+  extractable: {
+    description: 'true makes the copies or successors of these keys exportable, and false locks them for ever',
+    read: (text) => ['true', 'false'].find((each) => each === text.toLowerCase()),
+    mistake: (text) => ({ problem: `extractable cannot be ${text}`, hint: 'write true or false' }),
+    input: 'extractable',
+  },
   'hmac-hash': {
     description: 'the hash that the applications use with these HMAC keys, such as sha256',
     read: readHash,

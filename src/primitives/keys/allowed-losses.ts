@@ -17,7 +17,7 @@ export const COPY_LOSS = 'copy';
 /** With this consent, a rewrapped data key may lose its tie to additional authenticated data. */
 export const AAD_LOSS = 'aad';
 
-export const LOSS_NAMES: readonly string[] = [
+export const LOSS_NAMES = [
   ...RESTRICTION_NAMES,
   ...USAGE_ATTRIBUTES,
   'sign-recover',
@@ -26,13 +26,17 @@ export const LOSS_NAMES: readonly string[] = [
   SIGNATURE_LOSS,
   COPY_LOSS,
   NAME_LOSS,
-];
+] as const;
+export type LossName = (typeof LOSS_NAMES)[number];
 
 /**
  * `user:NAME` stands for a user with whom the old key is shared, and `iv:HEX` for an IV that several files share. The
  * other two have the code of particular conversions; see gate/files/old-versions.ts.
  */
-const NAME = `(${LOSS_NAMES.join('|')}|(user|iv|unconfirmed|hard-links):[^, ]+)`;
+const PREFIXES = ['user', 'iv', 'unconfirmed', 'hard-links'] as const;
+export type LossPrefix = (typeof PREFIXES)[number];
+
+const NAME = `(${LOSS_NAMES.join('|')}|(${PREFIXES.join('|')}):[^, ]+)`;
 export const LOSSES_PATTERN = `^(${NAME}(, *${NAME})*)?$`;
 
 export const lossesIn = (text: unknown): readonly string[] =>

@@ -2,7 +2,7 @@
  * Usage attributes that a key has because of its class, although no mechanism for its type can use them. An HMAC key
  * cannot encrypt, whatever CKA_ENCRYPT says. Some devices set these attributes by default, and others do not have them.
  */
-import { canReadData, isObjectClass, type KeyAttributes, type KeyRecord, type Usage, usesIn } from './key-record.ts';
+import { canReadData, isObjectClass, type KeyRecord, type Usage, usesIn } from './key-record.ts';
 import { CURVE_BY_ALGORITHM } from './key-types.ts';
 import { type Restrictions, ruleOf, withoutRestrictions } from './restrictions.ts';
 
@@ -19,19 +19,16 @@ export function idleUses(key: Pick<KeyRecord, 'class' | 'type' | 'algorithm'>): 
   return hasNoCipher && !isObjectClass(key.class) ? CIPHER_USES[key.class] : [];
 }
 
-/** No successor needs these uses. Devices have the attribute `derive` for RSA and Edwards keys, but no mechanism. */
+/** No new key needs these uses. Devices have the attribute `derive` for RSA and Edwards keys, but no mechanism. */
 export function impossibleUses(key: Parameters<typeof idleUses>[0]): readonly Usage[] {
   const cannotDerive = key.type === 'rsa' || key.algorithm === 'ed25519' || key.algorithm === 'ed448';
-  return cannotDerive ? [...idleUses(key), 'derive'] : idleUses(key);
+  const ofPublicKey: readonly Usage[] = key.class === 'private' ? ['encrypt', 'verify', 'wrap'] : [];
+  return [...idleUses(key), ...ofPublicKey, ...(cannotDerive ? (['derive'] as const) : [])];
 }
 
-/** Returns those of the old key's `uses` that its copy or successor must have. Plans and the gate both ask this. */
-export function neededUses(
-  old: Parameters<typeof idleUses>[0],
-  uses: readonly Usage[],
-  kind: 'copy' | 'successor',
-): readonly Usage[] {
-  const needless = kind === 'copy' ? idleUses(old) : impossibleUses(old);
+/** Returns those of the old key's `uses` that its copy or successor must have. */
+export function neededUses(old: Parameters<typeof idleUses>[0], uses: readonly Usage[]): readonly Usage[] {
+  const needless = impossibleUses(old);
   return uses.filter((use) => !needless.includes(use));
 }
 
@@ -45,7 +42,3 @@ export function ofSuccessor(old: Pick<KeyRecord, 'class' | 'attributes' | 'restr
     name === 'hmac' ? hasData : ruleOf(name).isOfMaterial === true,
   );
 }
-
-/** A use that the device of the new key does not report counts as lost. */
-export const lostUses = (needed: readonly Usage[], newKey: KeyAttributes): readonly Usage[] =>
-  needed.filter((use) => newKey[use] !== true);

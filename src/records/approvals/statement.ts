@@ -15,8 +15,8 @@ import { readRegularFile } from '../../primitives/storage/read-file.ts';
 import { writeWholeFile } from '../../primitives/storage/write-file.ts';
 import type { ApprovalSubject } from '../journal/entry.ts';
 import { finalEffectSentences, lastingEffectLines } from '../plans/effects.ts';
-import { finalSentences } from '../plans/final-sentences.ts';
-import { fixedUsageSentences } from '../plans/lost-uses.ts';
+import { differencesToSign, finalSentences } from '../plans/final-sentences.ts';
+import { fixedUsageSentences, isLostUse } from '../plans/lost-uses.ts';
 import { hasOwnPlaybook, migrationOf, type PlanHead, stageOf } from '../plans/model.ts';
 import { nounOf, workOf } from '../plans/work.ts';
 
@@ -163,9 +163,7 @@ export function subjectOf(
   const isStage = plan.migration !== undefined;
   // The action and the effects of a single playbook already say what it destroys.
   const lasting = plan.effects?.filter(({ fate }) => fate !== 'destroyed');
-  const final = isStage
-    ? finalSentences(plan, { namesInputs: false })
-    : [...finalEffectSentences(lasting), ...fixedUsageSentences(plan)];
+  const final = isStage ? finalSentences(plan) : [...finalEffectSentences(lasting), ...fixedUsageSentences(plan)];
   const scope = { inputs: plan.inputs, steps: {} };
   const statement = approval?.statement?.map((part) =>
     typeof part === 'string' ? part : String(part.evaluate(scope)),
@@ -178,6 +176,7 @@ export function subjectOf(
     quotedTrust(plan),
     plan.grounds ?? [],
     lossesToSign(final, [plan]),
+    differencesToSign(plan, isStage ? undefined : (each) => each.usage !== undefined && isLostUse(each)),
   ].flat();
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);

@@ -5,7 +5,7 @@ import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, type Locator, renamed } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../journal/journal.ts';
 import { type Moment, momentOf } from '../order/moment.ts';
-import { listedHashIn } from '../plans/decision.ts';
+import { decidedIn, listedHashIn } from '../plans/decision.ts';
 import type { PlanDevice, PlanStepLine } from '../plans/model.ts';
 import type { Arrival } from './facts.ts';
 import type { KeyItem } from './item-ending.ts';
@@ -43,7 +43,7 @@ export function addArrival(ledger: Ledger, item: KeyItem, run: ArrivalRun): Arri
   noteOpenGeneration(item, run, destination);
   noteService(ledger, item, destination);
   if (!saysWhereKeyIs(item, destination) || confirmsEarlierArrival(item, destination)) return undefined;
-  noteAlias(item, run, destination);
+  noteRunChoices(item, run, destination);
   const arrival = arrivalOf(item, destination);
   item.entry.arrive(arrival);
   noteChoices(item, destination);
@@ -111,10 +111,12 @@ function confirmsEarlierArrival({ entry, ending, fact }: KeyItem, { target, isRe
   return true;
 }
 
-function noteAlias({ entry, stored, record, fact }: KeyItem, { alias }: ArrivalRun, to: Destination): void {
+function noteRunChoices({ entry, stored, record, fact }: KeyItem, { alias }: ArrivalRun, to: Destination): void {
   const { source } = stored.item;
   if (alias !== undefined && to.arrived !== undefined) fact.by.aliases?.set(onlyCopy(to.arrived.id), alias);
   if (to.isService && source.kind === 'key') fact.by.aliasLabels?.set(entry.id, source.newName?.label ?? record.label);
+  const decided = source.kind === 'key' ? decidedIn(source, 'extractable') : undefined;
+  if (decided !== undefined) fact.by.exportDecisions?.set(entry.id, decided);
 }
 
 function arrivalOf(item: KeyItem, to: Destination): Arrival {

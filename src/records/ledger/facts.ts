@@ -35,6 +35,8 @@ export interface Witness {
    * becomes an alias, so the locator of the copy does not have it.
    */
   readonly aliasLabels?: Map<number, string> | undefined;
+  /** Only for a run of a migration: the decisions `extractable` that it has followed, by the ids of their keys. */
+  readonly exportDecisions?: Map<number, string> | undefined;
   /** Only for a run that sets aliases: maps the id of each new key to its alias. */
   readonly aliases?: Map<string, string> | undefined;
 }

@@ -112,6 +112,7 @@ export const witnessOf = (run: string, plan: PlanHead): Witness => ({
   hmacHash: hashNamedIn(plan),
   aliases: aliasSteps(plan).length === 0 ? undefined : new Map(),
   aliasLabels: plan.migration === undefined ? undefined : new Map(),
+  exportDecisions: plan.migration === undefined ? undefined : new Map(),
 });
 
 /** Returns what the operator says about all data that no list names. Earlier releases accepted placeholders. */

@@ -97,7 +97,8 @@ export function inputsFor(inputs: Inputs, listing: Listing): Inputs {
     const name = kind === 'disposition' && value === 'destroy' ? 'without_successor' : DECISION_KINDS[kind].input;
     if (name === undefined || !Object.hasOwn(inputs, name)) continue;
     const words = kind === 'allow-lost' ? [...new Set([inputs[name], value].flatMap(lossesIn))].join(',') : value;
-    own = { ...own, [name]: kind === 'disposition' ? true : words };
+    const isFlag = typeof inputs[name] === 'boolean';
+    own = { ...own, [name]: kind === 'disposition' || (isFlag ? value === 'true' : words) };
     // Somebody who names the subject of a key wants its CSR.
     if (kind === 'subject' && inputs.without_csr === true) own = { ...own, without_csr: false };
   }

@@ -50,6 +50,7 @@ export function itemLine(item: PlanItem): string {
     isTrustOpen: item.isTrustOpen,
     unused: item.unused,
     lacks: item.lacks,
+    isExportable: item.isExportable,
     refutes: item.refutes,
     isUnproven: item.isUnproven,
     successor: item.successor,

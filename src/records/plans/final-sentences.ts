@@ -1,33 +1,30 @@
 /** Says which effects of a plan cannot be undone. It is derived from the plan, so no digest covers it. */
 
 import { FIXED_HASH, OWN_FORMAT } from '../../device/properties/differences.ts';
+import { differenceSentences, effectOf, hasEffect } from './difference-sentences.ts';
 import { finalEffectSentences } from './effects.ts';
-import { lostUseSentences, newKeysInWords } from './lost-uses.ts';
+import { isLostUse, lostUseSentences, newKeysInWords } from './lost-uses.ts';
 import type { CountedDifference, PlanHead } from './model.ts';
 import { fillsExistingKeys, sourceFate } from './work.ts';
 
-export const isLocking = ({ object, attribute, from }: CountedDifference): boolean =>
-  object === 'key' && attribute === 'extractable' && from === 'true';
+const isLocking = (difference: CountedDifference): boolean =>
+  difference.attribute === 'extractable' && effectOf(difference) === 'can-do-less';
 
-export const isOwnFormat = ({ attribute }: CountedDifference): boolean => attribute === OWN_FORMAT;
+const isOwnFormat = ({ attribute }: CountedDifference): boolean => attribute === OWN_FORMAT;
 
-export const isFixedHash = ({ attribute }: CountedDifference): boolean => attribute === FIXED_HASH;
+const isFixedHash = ({ attribute }: CountedDifference): boolean => attribute === FIXED_HASH;
 
-/** Returns a sentence for each effect of the plan that cannot be undone, with the input that avoids it. */
-export function finalSentences(head: PlanHead, { namesInputs = true } = {}): readonly string[] {
-  const { differences = [], inputs, summary } = head;
+/** Returns a sentence for each effect of the plan that cannot be undone. */
+export function finalSentences(head: PlanHead): readonly string[] {
+  const { differences = [], summary } = head;
   if (summary.move === 0) return finalEffectSentences(head.effects);
   const copiesOf = (keys: number): string => newKeysInWords(head, keys);
   const { isDeleted, text } = sourceFate(head);
   const locked = differences.filter(isLocking).reduce((sum, { count }) => sum + count, 0);
-  const way =
-    namesInputs && inputs.extractable === false
-      ? ` To keep ${locked === 1 ? 'it' : 'them'} exportable, use -i extractable=true.`
-      : '';
   return [
     ...(isDeleted && text !== null ? [text] : []),
     ...finalEffectSentences(head.effects, isDeleted),
-    ...(locked === 0 || fillsExistingKeys(head) ? [] : [`${copiesOf(locked)} can never be exported again.${way}`]),
+    ...(locked === 0 || fillsExistingKeys(head) ? [] : [`${copiesOf(locked)} can never be exported again.`]),
     ...lostUseSentences(head),
     ...differences
       .filter(isOwnFormat)
@@ -37,3 +34,15 @@ export function finalSentences(head: PlanHead, { namesInputs = true } = {}): rea
       .map(({ count, reason }) => `${copiesOf(count)} will have one HMAC hash. ${reason}.`),
   ];
 }
+
+/** True if `finalSentences` gives the reason for this difference. */
+const isFinal = (difference: CountedDifference): boolean =>
+  [isLocking, isLostUse, isOwnFormat, isFixedHash].some((is) => is(difference));
+
+/** The diff for a reader who also has the `finalSentences`. It leaves out the differences without an effect. */
+export const notableDifferences = ({ differences = [] }: Pick<PlanHead, 'differences'>): readonly string[] =>
+  differenceSentences(differences.filter(hasEffect), isFinal);
+
+/** Approvers read the `finalSentences` too, and some devices sign only a few kilobytes. */
+export const differencesToSign = ({ differences = [] }: PlanHead, isSaid = isFinal): readonly string[] =>
+  differenceSentences(differences.filter((each) => each.effect !== undefined && hasEffect(each) && !isSaid(each)));

@@ -1,8 +1,8 @@
 /** Puts the uses that the new keys of a plan will lack into sentences, for screens, pages and approvers. */
 
+import { isUse } from '../../device/properties/compare-keys.ts';
 import type { Difference } from '../../device/properties/differences.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
-import { USAGE_ATTRIBUTES } from '../../primitives/keys/key-record.ts';
 import { isAbility, ruleOf } from '../../primitives/keys/restrictions.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { CountedDifference, PlanHead } from './model.ts';
@@ -13,11 +13,16 @@ export const MAX_NAMED_KEYS = 10;
 /** A label can be very long, and some devices sign only a few kilobytes. */
 const MAX_NAME_CHARACTERS = 48;
 
-export const isLostUse = ({ object, attribute, from }: Difference): boolean =>
-  object === 'key' && (isAbility(attribute) || (from === 'true' && USAGE_ATTRIBUTES.some((use) => use === attribute)));
+export const isLostUse = ({
+  object,
+  attribute,
+  from,
+  effect = 'can-do-less',
+}: Omit<CountedDifference, 'count'>): boolean =>
+  object === 'key' && effect === 'can-do-less' && (isAbility(attribute) || (from === 'true' && isUse(attribute)));
 
 /** For example `wrap or unwrap`. */
-export const usesInWords = (losses: readonly Difference[]): string =>
+export const usesInWords = (losses: readonly Pick<Difference, 'attribute'>[]): string =>
   losses.map(({ attribute }) => attribute).join(' or ');
 
 /** For example `The copies of 2 keys`. */
@@ -26,14 +31,18 @@ export function newKeysInWords(head: Pick<PlanHead, 'each'>, count: number): str
   return `The ${count === 1 ? one : many} of ${quantity(count, 'key')}`;
 }
 
-function namesInWords({ names = [], count }: CountedDifference): string {
+export function namesOfKeys(names: readonly string[]): string {
   const shown = names.map((name) => {
     const characters = [...name];
     return characters.length > MAX_NAME_CHARACTERS ? `${characters.slice(0, MAX_NAME_CHARACTERS).join('')}…` : name;
   });
+  return shown.join(', ');
+}
+
+function namesInWords({ names = [], count }: CountedDifference): string {
   const more =
     count > names.length ? `, and ${(count - names.length).toLocaleString('en-US')} more that --items lists` : '';
-  return names.length === 0 ? '' : `: ${shown.join(', ')}${more}`;
+  return names.length === 0 ? '' : `: ${namesOfKeys(names)}${more}`;
 }
 
 /** Returns one sentence for each group of keys that lose the same uses for the same reason. */

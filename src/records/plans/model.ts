@@ -55,6 +55,8 @@ export interface PlanItem {
    * run brings: the uses that it gives up.
    */
   readonly lacks?: readonly string[];
+  /** True if the copy or successor will be exportable. Plans of releases up to 0.8.0 do not say. */
+  readonly isExportable?: true | undefined;
   /** True if the plan saw that the copy or successor which earlier runs recorded is lost. */
   readonly refutes?: true;
   /** True if a key service has the copy already, and the run must still prove its material. */
@@ -179,12 +181,15 @@ export interface PlanStepLine {
   readonly quorum?: number;
 }
 
-export interface CountedDifference extends Omit<Difference, 'shared'> {
+/** Plans of releases up to 0.8.0 have no `to` and no `effect`. */
+export interface CountedDifference
+  extends Omit<Difference, 'shared' | 'to' | 'effect'>,
+    Partial<Pick<Difference, 'to' | 'effect'>> {
   /** The number of objects with this difference. */
   readonly count: number;
-  /** Only with `usage`: all uses that each of these keys loses, with commas between them. */
+  /** All attributes in which each of these keys differs for this reason, with commas between them. */
   readonly allLost?: string;
-  /** Only with `usage`, and for a lost ability: the names of the first of these keys. */
+  /** Only for a difference with an effect: the names of the first of these items. */
   readonly names?: readonly string[];
 }
 

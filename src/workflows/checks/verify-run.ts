@@ -21,7 +21,7 @@ import {
 import { needsPairProof, ownershipOf, whyUnproven } from '../../device/proof/own-public-key.ts';
 import { prove } from '../../device/proof/prove.ts';
 import { StateOnDevice } from '../../gate/copy/state-on-device.ts';
-import { essentialUses, stateOf, weaknessOf } from '../../gate/copy/weakness.ts';
+import { essentialUses, onlyUses, stateOf, weaknessOf } from '../../gate/copy/weakness.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { type ArrivedCopy, copiesOnTarget } from '../../plan/saved/arrived-copies.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
@@ -458,17 +458,24 @@ async function whyWeak(
   const state = await stateOf(copy);
   // The run could not choose the uses on such a device. Whether their loss matters is a question for `check`.
   const isFixed = kind === 'service-copy' || holder.description.capabilities.hasNoUsageFlags === true;
-  const uses = isFixed ? [] : usesIn(planned?.attributes ?? {}).filter((use) => state.attributes[use] !== undefined);
-  const expected =
-    planned !== null && isReplaced
-      ? { uses: await essentialUses(usesForSuccessor(arrived, planned), copy) }
-      : { uses, restrictions: withoutRestrictions(planned?.restrictions ?? {}, (name) => !isBlocking(name)) };
+  const isChosen = (use: Usage): boolean =>
+    arrived.attributes[use] !== undefined && arrived.attributes[use] === state.attributes[use];
+  const uses = isFixed ? [] : usesIn(planned?.attributes ?? {}).filter(isChosen);
+  const old = planned ?? arrived;
+  const expected = onlyUses(
+    old,
+    isReplaced && planned !== null ? await essentialUses(old, usesForSuccessor(arrived, old), copy) : uses,
+  );
+  const restrictions = withoutRestrictions(
+    isReplaced ? {} : (planned?.restrictions ?? {}),
+    (name) => !isBlocking(name),
+  );
   // If the key was on the target before this run, the run that created it knows which differences were meant.
   const creator =
     planned &&
     ledger?.whereabouts.find(planned)?.arrivals.find(({ locator }) => locator.serial === target.locator.serial);
   const differs = [...witness.differs, ...(creator?.by.differs ?? [])];
-  return weaknessOf(state, expected, differs)?.reason ?? null;
+  return weaknessOf(state, { ...expected, old: { ...expected.old, restrictions } }, { differs })?.reason ?? null;
 }
 
 /** A pair of another type, such as EC, cannot decrypt. */

@@ -26,8 +26,8 @@ import { type EarlierCopy, earlierCopies, givingUp, hasFilledCopy, markGivenUp }
 import { hashDifferences, isHmacSource, withHashOf } from '../hmac-keys.ts';
 import { newMark } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
-import { useDifferences } from '../lost-uses.ts';
 import { planKey } from '../planned-keys.ts';
+import { useDifferences } from '../planned-uses.ts';
 import { isPrepared } from '../prepared-keys.ts';
 import {
   closedKeyNotes,

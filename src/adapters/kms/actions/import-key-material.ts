@@ -7,7 +7,7 @@ import type { OutputSpec } from '../../../device/action-spec.ts';
 import type { ActionCall, ActionResult, Finding, Reconciliation, Violation } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, block, done, note } from '../../../device/kit/action.ts';
 import { artifact, key, permanent } from '../../../device/kit/arguments.ts';
-import { allowLost } from '../../../device/kit/lost-restrictions.ts';
+import { allowLost, gainFindings } from '../../../device/kit/lost-restrictions.ts';
 import { afterChange } from '../../../primitives/errors/keyferry-error.ts';
 import type { KeyRef } from '../../../primitives/keys/key-record.ts';
 import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
@@ -34,6 +34,8 @@ import { hasMaterial, isPendingDeletion, isReplica } from '../key-model.ts';
 import { sourceDigest } from '../key-tags.ts';
 import { describeKey, inWords, keyIdOf } from '../locate.ts';
 import { hasOnlyOneMaterial, isSymmetric, materialIdOf, materialsOf } from '../materials.ts';
+import { plannedKeyOf } from '../planned-keys.ts';
+import { useDifferences } from '../planned-uses.ts';
 import { bindingNotes } from '../prepared-keys.ts';
 import { likeField } from './arguments.ts';
 
@@ -85,6 +87,7 @@ interface ImportArguments {
   readonly lost?: ExpiryIfLost;
   readonly description?: string;
   readonly 'allow-disabled'?: boolean;
+  readonly 'allow-lost'?: string;
 }
 
 /** `nowMs` is 0 for an earlier import, because its expiry date may have passed since. Throws `argument-invalid`. */
@@ -102,13 +105,23 @@ function expiryNotes({ expiry, lost }: ExpiryRequest): readonly Finding[] {
   return [note(`its material expires ${expiryInWords(expiry)}; renew it before then with kms-reimport`)];
 }
 
+/** A replica has the usage of its primary key, about which the first import has asked. */
+function firstImportFindings(
+  args: ImportArguments,
+  key: Partial<KeyMetadata> | undefined,
+): readonly Finding[] {
+  const { like } = args;
+  if (like === undefined || key === undefined || isReplica({ KeyId: '', ...key })) return [];
+  return gainFindings(useDifferences(like, 'copy', { spec: key.KeySpec, usage: key.KeyUsage }), args['allow-lost']);
+}
+
 export async function previewImport(
   kms: KmsConnection,
   args: ImportArguments & { readonly key?: KeyRef },
 ): Promise<readonly Finding[]> {
   const asked = expiryRequest(args);
   const { key } = args;
-  if (key === undefined) return expiryNotes(asked);
+  if (key === undefined) return [...firstImportFindings(args, plannedKeyOf(args.like)), ...expiryNotes(asked)];
   const metadata = await describeKey(kms, key);
   const findings = await materialFindings(kms, key, metadata, asked);
   const isNeedless = findings.some(({ level }) => level === 'duplicate');
@@ -116,6 +129,7 @@ export async function previewImport(
     ? findings
     : [
         ...disabledFindings(kms, key, metadata, args['allow-disabled']),
+        ...(asked.lost === null && !hasMaterial(metadata) ? firstImportFindings(args, metadata) : []),
         ...findings,
         ...bindingNotes(metadata, args.like),
       ];

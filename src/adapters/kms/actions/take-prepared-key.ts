@@ -13,7 +13,7 @@ import { earlierCopies } from '../earlier-copies.ts';
 import { hasMaterial } from '../key-model.ts';
 import { sourceDigest } from '../key-tags.ts';
 import { refOf } from '../locate.ts';
-import { useDifferences } from '../lost-uses.ts';
+import { useDifferences } from '../planned-uses.ts';
 import {
   findPreparedKey,
   type PreparedArguments,

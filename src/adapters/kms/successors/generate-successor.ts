@@ -8,6 +8,7 @@ import type { KeyMetadata } from '@aws-sdk/client-kms';
 import type { ActionCall, Finding, Outputs } from '../../../device/adapter.ts';
 import { applied, block, blocksOnError, done, note, RefusedArgument } from '../../../device/kit/action.ts';
 import { permanent } from '../../../device/kit/arguments.ts';
+import { gainFindings } from '../../../device/kit/lost-restrictions.ts';
 import { GENERATE_SUCCESSOR, GENERATE_SUCCESSOR_PAIR } from '../../../device/kit/successor-contract.ts';
 import {
   type Described,
@@ -41,6 +42,7 @@ import { importableSpec, KEY_USAGES, labelOf, modelOf } from '../key-model.ts';
 import { GIVEN_UP_TAG, newMark, successorDigest } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
 import { planKey } from '../planned-keys.ts';
+import { useDifferences } from '../planned-uses.ts';
 import { forgetPublicKeys } from './certificates.ts';
 import { differencesOf, type SuccessorSpec, successorSpec } from './successor-spec.ts';
 
@@ -53,6 +55,8 @@ const KMS_FIELDS = { ...RIGHTS_FIELDS, 'multi-region': multiRegion } as const;
 
 type Args = Pick<CreationArguments, keyof typeof KMS_FIELDS | 'usage-if-unclear' | 'hmac-hash'> & {
   readonly like: KeyRef;
+  readonly attributes?: Readonly<Record<string, boolean | undefined>>;
+  readonly 'allow-lost'?: string;
 };
 
 /** Returns the successor that any device would generate, or the reason why there is none. */
@@ -121,7 +125,8 @@ async function findingsFor(kms: KmsConnection, args: Args, wanted: Described | s
     const ids =
       args.like.newName?.id === undefined ? [] : ['AWS KMS chooses the id of its successor, so new-id has no effect'];
     const notes = [...successor.notes, ...ids].map(note);
-    return [successorNote(successor.described), ...notes, ...closedKeyNotes(kms)];
+    const gains = gainFindings(useDifferences(args.like, 'successor', successor, args.attributes), args['allow-lost']);
+    return [...gains, successorNote(successor.described), ...notes, ...closedKeyNotes(kms)];
   }
   const obstacle = obstacleOf(earlier, successor, args.like);
   if (obstacle !== null) return [block(obstacle)];

@@ -5,13 +5,13 @@
  */
 
 import type { Described } from '../../../device/kit/successors/kinds.ts';
-import { type Difference, keyDifference, OWN_FORMAT } from '../../../device/properties/differences.ts';
+import { type Difference, OWN_FORMAT, settingDifference } from '../../../device/properties/differences.ts';
 import { neededUses } from '../../../primitives/keys/idle-uses.ts';
 import { type KeyRef, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
 import { hmacSpecOfSuccessor } from '../hmac-keys.ts';
 import { isInChina } from '../identity.ts';
 import { attributesOf, type ImportableSpec, type KeyUsage, SPEC_BY_CURVE, specModel } from '../key-model.ts';
-import { useDifferences } from '../lost-uses.ts';
+import { useDifferences } from '../planned-uses.ts';
 import { type Derivation, derive, noValue, usageFor } from '../routes.ts';
 
 export interface SuccessorSpec {
@@ -70,7 +70,9 @@ export function successorSpec(
   { region, wish, hash }: Choices,
 ): Derivation<SuccessorSpec> {
   if (wanted.attributes.extractable === true)
-    return noValue('AWS KMS never exports a key, so its successor cannot be exportable; use -i extractable=false');
+    return noValue(
+      'AWS KMS never exports a key, so its successor cannot be exportable; set extractable to false for it',
+    );
   const {
     value: spec,
     note,
@@ -81,7 +83,7 @@ export function successorSpec(
   const { value: usage, problem: doubt, blockCause } = usageFor(spec, { ...old, ...(record && { record }) }, wish);
   if (usage === null) return noValue(doubt ?? '', blockCause);
   const attributes = attributesOf({ KeyId: '', Origin: 'AWS_KMS', KeySpec: spec, KeyUsage: usage });
-  const uses = neededUses(old.record ?? old.locator, usesIn(wanted.attributes), 'successor');
+  const uses = neededUses(old.record ?? old.locator, usesIn(wanted.attributes));
   if (!uses.some((use) => attributes[NEAREST_USE[use] ?? use] === true))
     return noValue(
       `a KMS key of the spec ${spec} for ${usage} would have none of its uses (${uses.join(', ') || 'none'})`,
@@ -96,6 +98,6 @@ export function differencesOf(old: KeyRef, successor: SuccessorSpec): readonly D
   const format = 'Only AWS KMS reads and writes it, so applications must call the service';
   return [
     ...useDifferences(old, 'successor', successor),
-    ...(successor.spec === 'SYMMETRIC_DEFAULT' ? [keyDifference(OWN_FORMAT, 'set', format)] : []),
+    ...(successor.spec === 'SYMMETRIC_DEFAULT' ? [settingDifference(OWN_FORMAT, format)] : []),
   ];
 }

@@ -6,6 +6,7 @@
 
 import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
+import { requestedAttributes } from '../../../device/kit/kept-protection.ts';
 import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
 import { isReadable, type KeyClass, type KeyRef, usesIn } from '../../../primitives/keys/key-record.ts';
 import { listedMechanisms, mechanismsLike, mustRefuseRawRsa } from '../../../primitives/keys/operation-limits.ts';
@@ -25,7 +26,7 @@ import { type Attribute, CryptokiError, type Handle } from '../module/cryptoki.t
 import { restrictionAttributes } from '../objects/restrictions.ts';
 import { isLost, type KeyKind } from '../probes/restriction-probe.ts';
 import type { Token } from '../token.ts';
-import { protectionOf } from './arriving-traits.ts';
+import { protectionOn } from './arriving-traits.ts';
 
 /** The arguments of actions that create a key like another one. */
 export const RESTRICTION_ARGUMENTS = {
@@ -41,6 +42,7 @@ export interface RestrictedArrival {
   readonly like?: KeyRef;
   readonly 'wrapped-key'?: WrappedKey;
   readonly keep?: string | undefined;
+  readonly 'keep-protection'?: boolean | undefined;
   readonly 'allow-lost'?: string;
   readonly 'allow-undeletable'?: boolean;
   readonly attributes?: Readonly<Record<string, boolean | undefined>>;
@@ -86,13 +88,14 @@ function sourceRestrictions(args: RestrictedArrival): Restrictions {
 const wordsFor = (name: RestrictionName, args: RestrictedArrival): readonly RestrictionName[] =>
   (name === 'allowed-mechanisms' && ownList(args)?.words) || [name];
 
-/** A successor has new material, which nobody needs to read. */
-const losesReadability = ({ isGenerated }: KeyKind, args: RestrictedArrival): boolean =>
-  isGenerated !== true &&
-  args.like?.record?.restrictions?.readable !== undefined &&
-  !isReadable({ ...protectionOf(args), ...args.attributes });
+/** A successor has new material, which nobody needs to read. Whoever hardens a copy has asked for this loss. */
+async function losesReadability(token: Token, { isGenerated }: KeyKind, args: RestrictedArrival): Promise<boolean> {
+  if (isGenerated === true || args.like?.record?.restrictions?.readable === undefined) return false;
+  const { extractable, sensitive } = requestedAttributes(args) ?? {};
+  return extractable !== false && sensitive !== true && !isReadable(await protectionOn(token, args));
+}
 
-const KEEP_READABLE = '; to keep it readable, use -i keep=sensitive -i extractable=true';
+const KEEP_READABLE = '; to keep it readable, set keep-protection in the playbook';
 
 /** The mechanisms of a triple-DES key are of no use to its AES successor. */
 const hasOtherMechanisms = ({ type }: KeyKind, { like }: RestrictedArrival): boolean =>
@@ -154,11 +157,11 @@ export async function restrictionFindings(
           { ...sourceRestrictions(args), ...statedRestrictions(args) },
           (name) => !words.includes(name),
         ),
-        ...(losesReadability(kind, args) && { readable: 'true' }),
+        ...((await losesReadability(token, kind, args)) && { readable: 'true' }),
       },
       token.name,
       args['allow-lost'],
-      KEEP_READABLE,
+      args['keep-protection'] === undefined ? KEEP_READABLE : '',
     ),
     ...(isUndeletable ? [block(undeletable(args['allow-lost']))] : []),
   ];

@@ -1,39 +1,35 @@
 /**
- * Gives the copy of a secret or private key the other attributes of its source, and says which ones differ. keyferry
- * protects a copy more strictly than its source may be, unless the argument `keep` names the attribute.
+ * Gives the copy of a secret or private key the other attributes of its source, and says which ones differ. A copy is
+ * protected more strictly than its source may be, unless the arguments `keep-protection` or `keep` say otherwise.
  */
 
 import type { Finding, Mark } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
+import { keptSource, type Protecting, requestedAttributes } from '../../../device/kit/kept-protection.ts';
+import { allowedLosses } from '../../../device/kit/lost-restrictions.ts';
 import {
   type Difference,
-  keyDifference,
+  plannedDifferences,
+  traitDifference,
   unavoidableDifferences,
   whyNeverCopied,
 } from '../../../device/properties/differences.ts';
 import {
+  isReadable,
   type KeyAttributes,
   type KeyRecord,
   type KeyRef,
-  USAGE_ATTRIBUTES,
+  keyAttributes,
+  usageOf,
 } from '../../../primitives/keys/key-record.ts';
 import type { TraitName, Traits } from '../../../primitives/keys/traits.ts';
 import { optional } from '../../../primitives/schema/shape.ts';
 import { boolAttribute, CKA_OF } from '../module/attribute-codec.ts';
 import type { Attribute } from '../module/cryptoki.ts';
-import { idleDifferences } from '../probes/key-limits.ts';
+import { limitedUses, performedOn } from '../probes/key-limits.ts';
 import { temporaryKey } from '../probes/session-objects.ts';
 import { type ArrivingTraits, arrivingTraits, fateOn, type Sample } from '../probes/trait-probe.ts';
 import type { Token } from '../token.ts';
-
-/** The consequences of the values that keyferry gives to a copy on purpose. */
-const TIGHTENED = {
-  extractable: 'Nobody can ever export the copy',
-  sensitive: 'Nobody can read the value of the copy',
-  private: 'Applications see the copy only after a login',
-  'sign-recover': 'The copy makes no raw signatures with recovery',
-} as const;
-type Tightened = keyof typeof TIGHTENED;
 
 /** `extractable` has an input of its own in the playbooks that come with keyferry. */
 const KEPT = ['private', 'sensitive', 'sign-recover'] as const;
@@ -45,19 +41,36 @@ export const keep = optional({
   description: `Attributes that keep the value of the key in like, with commas between them: ${KEPT.join(', ')}`,
 });
 
-interface Arrival {
+export interface Arrival extends Protecting {
   readonly like?: KeyRef | undefined;
   readonly keep?: string | undefined;
-  readonly attributes?: Readonly<Record<string, boolean | undefined>> | undefined;
+  readonly 'allow-lost'?: string | undefined;
 }
 
 const keeps = (args: Arrival, name: string): boolean => (args.keep ?? '').split(/, */).includes(name);
+
+const keepsRecovery = (token: Token, args: Arrival): boolean =>
+  keeps(args, 'sign-recover') || (keptSource(args) !== undefined && token.profile.lacksRecovery !== true);
 
 /** Returns how the new key is protected, unless the argument `attributes` says otherwise. */
 export function protectionOf(args: Arrival): KeyAttributes {
   const source = args.like?.record?.attributes ?? {};
   const protects = (name: 'private' | 'sensitive'): boolean => !keeps(args, name) || source[name] !== false;
   return { private: protects('private'), sensitive: protects('sensitive'), extractable: false };
+}
+
+/** Returns the protection of the new key, and the other attributes that the playbook sets. Throws CryptokiError. */
+export async function protectionOn(token: Token, args: Arrival): Promise<KeyAttributes> {
+  const kept = (await staysReadable(token, args)) && { sensitive: false };
+  return Object.assign(protectionOf(args), kept, keyAttributes(requestedAttributes(args)));
+}
+
+/** Many devices make every key sensitive. Where nothing can be tried, `allow-lost` decides. */
+async function staysReadable(token: Token, args: Arrival): Promise<boolean> {
+  const [record, source] = [args.like?.record, keptSource(args)];
+  if (record === undefined || source === undefined || !isReadable(source)) return false;
+  const fate = await fateOn(token, sampleFor(token, record), boolAttribute(CKA_OF.sensitive, false));
+  return fate === 'untested' ? !allowedLosses(args['allow-lost']).has('readable') : fate !== 'lost';
 }
 
 /** An EC pair stands for every private key, because RSA pairs take long to generate. Only RSA can recover. */
@@ -74,7 +87,7 @@ async function traitsOn(token: Token, args: Arrival, record: KeyRecord): Promise
   const wanted: Traits = Object.fromEntries(
     Object.entries(record.traits ?? {}).filter(
       ([name, value]) =>
-        whyNeverCopied(name as TraitName, value) === null && (name !== 'sign-recover' || keeps(args, name)),
+        whyNeverCopied(name as TraitName, value) === null && (name !== 'sign-recover' || keepsRecovery(token, args)),
     ),
   );
   return await arrivingTraits(token, sampleFor(token, record, 'sign-recover' in wanted), wanted);
@@ -99,35 +112,24 @@ export async function keptFindings(token: Token, args: Arrival): Promise<readonl
   return findings;
 }
 
-function tightening(args: Arrival, name: Tightened, from: boolean): Difference {
-  const kept = [...KEPT.filter((each) => each === name || keeps(args, each))].join();
-  const inputs = [
-    ...(name === 'extractable' ? [] : [`-i keep=${kept}`]),
-    // PKCS#11 shows the value of a key only if the key is extractable too.
-    ...(name === 'extractable' || (name === 'sensitive' && args.attributes?.extractable !== true)
-      ? ['-i extractable=true']
-      : []),
-  ];
-  return keyDifference(name, from, `${TIGHTENED[name]}; to keep the value of the source, use ${inputs.join(' ')}`);
+function recoveryDifferences(token: Token, args: Arrival, { type, traits = {} }: KeyRecord): readonly Difference[] {
+  if (traits['sign-recover'] !== 'true' || keepsRecovery(token, args)) return [];
+  const effect = type === 'rsa' ? 'can-do-less' : 'none';
+  return [traitDifference('key', traits, 'sign-recover', 'The copy makes no raw signatures with recovery', effect)];
 }
 
 /** Says which attributes of the key in `like` will differ on its copy. Throws CryptokiError. */
 export async function keyDifferences(token: Token, args: Arrival): Promise<readonly Difference[]> {
   const record = args.like?.record;
   if (record === undefined) return [];
-  const arriving = { ...protectionOf(args), ...args.attributes };
-  const differences = idleDifferences(token, record).filter(({ attribute }) => args.attributes?.[attribute] !== false);
-  for (const name of ['extractable', 'sensitive', 'private', ...USAGE_ATTRIBUTES] as const) {
-    const [from, to] = [record.attributes[name], arriving[name]];
-    if (from === undefined || to === undefined || from === to) continue;
-    const isOwnChoice = name === 'extractable' ? from : name in TIGHTENED && args.attributes?.[name] === undefined;
-    differences.push(
-      isOwnChoice
-        ? tightening(args, name as Tightened, from)
-        : keyDifference(name, from, `The playbook sets it to ${to}`),
-    );
-  }
-  if (record.traits?.['sign-recover'] === 'true' && !keeps(args, 'sign-recover'))
-    differences.push(tightening(args, 'sign-recover', true));
-  return [...differences, ...(await traitsOn(token, args, record)).differences, ...unavoidableDifferences(record)];
+  const { class: keyClass, type, algorithm } = record;
+  const asked = Object.assign(usageOf(record.attributes), await protectionOn(token, args));
+  const attributes = performedOn(token, { class: keyClass, type, algorithm, attributes: asked });
+  const [requested, reasons] = [requestedAttributes(args), limitedUses(token, record)];
+  return [
+    ...plannedDifferences(record, { kind: 'copy', device: token.name, attributes, requested, reasons }),
+    ...recoveryDifferences(token, args, record),
+    ...(await traitsOn(token, args, record)).differences,
+    ...unavoidableDifferences(record),
+  ];
 }

@@ -9,6 +9,7 @@ import { inParallel } from '../../../device/in-parallel.ts';
 import { blockKind, done } from '../../../device/kit/action.ts';
 import { artifact, attributes, id, key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
+import { keepProtection } from '../../../device/kit/kept-protection.ts';
 import { losesHmacType } from '../../../primitives/keys/allowed-losses.ts';
 import {
   inWords,
@@ -44,7 +45,7 @@ import {
   restrictionFindings,
   restrictionTemplate,
 } from './arriving-restrictions.ts';
-import { keep, keptFindings, keyDifferences, protectionOf, traitTemplate } from './arriving-traits.ts';
+import { type Arrival, keep, keptFindings, keyDifferences, protectionOn, traitTemplate } from './arriving-traits.ts';
 
 const input = object({
   'wrapped-key': artifact(isWrappedKey, 'The wrapped key from wrap-key'),
@@ -59,6 +60,7 @@ const input = object({
     description: 'Whether the key gets a new unique id instead of that of the key in like',
   }),
   keep,
+  'keep-protection': keepProtection,
   ...RESTRICTION_ARGUMENTS,
 });
 type Args = LastingArgsOf<typeof input>;
@@ -85,8 +87,10 @@ export function usageIn(payload: WrappedPayload | null | undefined): KeyAttribut
 }
 
 /** Usage attributes are set only if they are known. A key from a file gets the device's defaults. */
-export const arrivingAttributes = (args: Pick<Args, 'wrapped-key' | 'like' | 'attributes' | 'keep'>): KeyAttributes =>
-  Object.assign({}, usageIn(args['wrapped-key']?.payload), protectionOf(args), keyAttributes(args.attributes));
+export const arrivingAttributes = async (
+  token: Token,
+  args: Pick<Args, 'wrapped-key'> & Arrival,
+): Promise<KeyAttributes> => Object.assign({}, usageIn(args['wrapped-key']?.payload), await protectionOn(token, args));
 
 /** Checks the wrapped key against the other arguments and returns the mechanism that unwraps it. */
 export function mechanismFor(
@@ -219,16 +223,14 @@ export const unwrapKey = pkcs11Creation({
     );
     const wrap = mechanismFor(token, args);
     const name = nameFor(target);
-    const restrictions = await token.guard('reading', 'check the restrictions of the key', async () => [
-      ...(await traitTemplate(token, args, mark)),
-      ...(await restrictionTemplate(token, name, args, mark)),
-    ]);
-    const template = templateOf(token, {
-      algorithm: args.like.record?.algorithm,
-      attributes: arrivingAttributes(args),
-      restrictions,
-      ...name,
-    });
+    const arriving = await token.guard('reading', 'check the restrictions of the key', async () => ({
+      attributes: await arrivingAttributes(token, args),
+      restrictions: [
+        ...(await traitTemplate(token, args, mark)),
+        ...(await restrictionTemplate(token, name, args, mark)),
+      ],
+    }));
+    const template = templateOf(token, { algorithm: args.like.record?.algorithm, ...arriving, ...name });
     const handle = await token.guard(
       'changing',
       () => `unwrap the ${inWords(name)}`,
@@ -237,7 +239,7 @@ export const unwrapKey = pkcs11Creation({
     return [handle];
   },
   async compare(token, { args, mark }, { name, handles: [handle] }, source) {
-    const attributes = arrivingAttributes(args);
+    const attributes = await arrivingAttributes(token, args);
     const { label } = targetOf(args.like, args);
     const algorithm = args.like.record?.algorithm;
     const restrictions = await traitTemplate(token, args, mark);

@@ -35,6 +35,9 @@ export async function publicTemplate(
   const reason = `${token.name} has no such use for this type of key`;
   return {
     template: templateOf(token, { ...options, restrictions: arriving.attributes }),
-    differences: [...dropped.map((use) => traitDifference('public key', traits, use, reason)), ...arriving.differences],
+    differences: [
+      ...dropped.map((use) => traitDifference('public key', traits, use, reason, 'none')),
+      ...arriving.differences,
+    ],
   };
 }

@@ -344,13 +344,16 @@ async function findDeviations(
     const shown = actual === null ? 'nothing' : valueText({ type: expected.type, value: actual });
     const message =
       readings[index]?.failure === undefined
-        ? `${token.name}: ${name} should be ${valueText(expected)}, but the device says ${shown}.`
+        ? `${token.name}: ${name} should be ${valueText(expected)}, but the device says ${shown}.${remedyFor(expected)}`
         : `${token.name}: the module keeps failing to read ${name} (C_GetAttributeValue).`;
     const violation = { code: PERMISSIONS.has(expected.type) ? code : 'attribute-mismatch', message } as const;
     deviations.push({ expected, violation });
   }
   return deviations;
 }
+
+const remedyFor = ({ type, value }: Attribute): string =>
+  type === CKA.EXTRACTABLE && value[0] !== 0 ? ' If the device exports no such key, use -i extractable=false.' : '';
 
 /** If one of these attributes differs, the key may be able to do more than requested. */
 const PERMISSIONS: ReadonlySet<number> = new Set([

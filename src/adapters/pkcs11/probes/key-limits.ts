@@ -5,10 +5,11 @@
 
 import type { Finding } from '../../../device/adapter.ts';
 import { block, blockKind, note } from '../../../device/kit/action.ts';
-import { type Difference, keyDifference } from '../../../device/properties/differences.ts';
+import { withoutEncryption } from '../../../device/properties/compare-keys.ts';
+import type { PlannedKey } from '../../../device/properties/differences.ts';
 import { type Fingerprint, PROBE_MESSAGE } from '../../../primitives/keys/fingerprint.ts';
 import { idleUses } from '../../../primitives/keys/idle-uses.ts';
-import { type KeyRecord, keyKind, usesIn } from '../../../primitives/keys/key-record.ts';
+import { type KeyAttributes, type KeyRecord, keyKind } from '../../../primitives/keys/key-record.ts';
 import { boolAttribute } from '../module/attribute-codec.ts';
 import { CKA, CKF_MECHANISM, CKM } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
@@ -21,19 +22,18 @@ import { type TrialKind, withTrialKey } from './trial-key.ts';
 
 type Usable = Pick<KeyRecord, 'class' | 'type' | 'algorithm' | 'attributes'>;
 
-/** Names the uses of the key that a new key of its type does not have on this device. */
-export function idleDifferences({ name, profile }: Token, key: Usable): readonly Difference[] {
-  const reason = `On ${name}, keys of this type have no such attribute, and no mechanism for this use`;
-  const lost = profile.lacksIdleUses === true ? usesIn(key.attributes, idleUses(key)) : [];
-  return lost.map((use) => keyDifference(use, true, reason));
+/** Returns the attributes of a new key on this device, with only the uses that the device performs. */
+export function performedOn({ profile, abilities }: Token, key: Usable): KeyAttributes {
+  const attributes = key.type === 'des3' && abilities.onlyDecryptsTripleDes ? withoutEncryption(key) : key.attributes;
+  const lacked = profile.lacksIdleUses === true ? idleUses(key) : [];
+  return Object.assign({}, attributes, ...lacked.map((use) => ({ [use]: false })));
 }
 
-/** Like `idleDifferences`, for a successor. */
-export function successorFindings(token: Token, key: Usable): readonly Finding[] {
-  const lost = idleDifferences(token, key).map(({ attribute }) => attribute);
-  const reason = `its successor lacks ${lost.join(', ')}, because keys of this type have no such attribute on ${token.name}`;
-  return lost.length === 0 ? [] : [note(reason)];
-}
+/** Says why a triple-DES key lacks a use on this device. */
+export const limitedUses = ({ name, abilities }: Token, { type }: Usable): PlannedKey['reasons'] => {
+  const reason = `On ${name}, triple DES only decrypts (FIPS mode), so applications need an AES key for new data`;
+  return type === 'des3' && abilities.onlyDecryptsTripleDes ? { encrypt: reason, wrap: reason } : undefined;
+};
 
 /** PKCS#11 does not show FIPS mode, so the limit of triple DES stands for it. */
 export const hasFipsLimitsForPairs = ({ profile, abilities }: Token): boolean =>
@@ -73,7 +73,7 @@ function tripleDesFindings(
   // A device would have given the plan a fingerprint by decryption. A folder has only the one that was packed.
   if (fingerprint?.method === 'encrypt-ecb' && attributes.decrypt === true)
     return [block(`${limit}, so nothing can compare it with its file; move it directly from an HSM`)];
-  return [note(`${limit}; applications need an AES key for new data`)];
+  return [];
 }
 
 const TRIPLE_DES = new Answers<boolean>();

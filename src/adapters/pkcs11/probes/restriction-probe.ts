@@ -46,6 +46,7 @@ export async function isLost(
   const attributes = restrictionAttributes({ [name]: restrictions[name] }, kind.class);
   // Keys of this class do not have the attribute, or the source does not show its value.
   if (attributes.length === 0 || token.restrictionMemory.hasLost(kind.class, name)) return true;
+  if (token.profile.lackedRestrictions?.includes(name) === true) return true;
   if (!token.isProbing || UNTESTED.has(name)) return false;
   const test = `${kind.class}/${kind.type}/${kind.isGenerated}/${name}/${restrictions[name]}`;
   return await TESTS.get(token, test, () => isRefused(token, kind, name, attributes));

@@ -134,6 +134,8 @@ export const arrivingAttributes = (args: Args, like: RunbookKey): KeyAttributes 
   sensitive: true,
   extractable: false,
   ...attributesOf(args),
+  // Only an exportable key can be wrapped.
+  ...(args['keep-protection'] === true && { extractable: true }),
 });
 
 interface NewKey {

@@ -4,6 +4,7 @@
  */
 
 import { REFUSED_KIND, RefusedArgument } from '../../../device/kit/action.ts';
+import { requestedAttributes } from '../../../device/kit/kept-protection.ts';
 import { type KeyRef, keyAttributes, labelHex } from '../../../primitives/keys/key-record.ts';
 import { CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
@@ -22,6 +23,7 @@ interface ArrivingArguments {
   readonly like: KeyRef;
   readonly 'wrapped-key'?: WrappedKey;
   readonly attributes?: Readonly<Record<string, boolean | undefined>>;
+  readonly 'keep-protection'?: boolean;
   readonly capabilities?: readonly CapabilityName[];
   readonly domains?: string;
   readonly label?: string;
@@ -35,8 +37,6 @@ export interface ArrivingObject extends Omit<ObjectRequest, 'algorithm' | 'capab
   readonly capabilities: bigint | null;
   /** undefined: keyferry chooses the id. */
   readonly id: number | undefined;
-  /** Uses of the source key that a key on this device cannot have. */
-  readonly missingUses: readonly string[];
 }
 
 /** Throws `argument-invalid` if a YubiHSM has no such keys. */
@@ -48,9 +48,8 @@ export function arrivingObject(hsm: YubiHsm, args: ArrivingArguments): ArrivingO
     algorithm: algorithmFor(args),
     label: args.label === undefined ? locator.label : labelHex(args.label),
     domains: inheritedDomains(hsm, args),
-    capabilities: rights === null ? null : grantable(rights.capabilities, hsm.authority.delegated),
+    capabilities: rights === null ? null : grantable(rights, hsm.authority.delegated),
     id: objectIdOf(args.id ?? (args['new-id'] === true ? '' : locator.id)),
-    missingUses: rights?.missingUses ?? [],
   };
 }
 
@@ -91,29 +90,21 @@ function unnamedCurve(bits: number): number | null {
   return bits === 521 ? CURVE_ALGORITHM['P-521'] : null;
 }
 
-interface ArrivingRights {
-  readonly capabilities: bigint;
-  readonly missingUses: readonly string[];
-}
-
 const EXPORTABLE = capabilityMask(['exportable-under-wrap']);
 
 /** Returns null if nobody knows what the source key may do. */
-function rightsFor(args: ArrivingArguments): ArrivingRights | null {
+function rightsFor(args: ArrivingArguments): bigint | null {
   const payload = args['wrapped-key']?.payload;
   // The attributes in the playbook override those of the source key.
-  const { extractable = false, ...requestedUsage } = keyAttributes(args.attributes);
+  const { extractable = false, ...requestedUsage } = keyAttributes(requestedAttributes(args));
   const exportable = extractable ? EXPORTABLE : 0n;
   // A plan has no wrapped key yet.
   const native = rightsFromText(payload === undefined ? args.like.record?.rights : payload?.rights);
   const requested = maskOf(args.capabilities);
-  if (requested !== undefined) return { capabilities: requested | exportable, missingUses: [] };
+  if (requested !== undefined) return requested | exportable;
   const usage = payload?.usage ?? args.like.record?.attributes;
   if (usage === undefined && Object.keys(requestedUsage).length === 0) return null;
   const [{ type }, wanted] = [args.like.locator, { ...usage, ...requestedUsage, extractable }];
-  const { capabilities, lacking } = capabilitiesFor(type, wanted, args.like.record);
-  return {
-    capabilities: native ? inheritedCapabilities(type, native.capabilities, usage ?? {}, wanted) : capabilities,
-    missingUses: lacking,
-  };
+  const { capabilities } = capabilitiesFor(type, wanted, args.like.record);
+  return native ? inheritedCapabilities(type, native.capabilities, usage ?? {}, wanted) : capabilities;
 }

@@ -9,7 +9,7 @@ import { blocks, done, type Source, withName } from '../../../device/kit/action.
 import { artifact, extractable, optionalKey } from '../../../device/kit/arguments.ts';
 import { isLater } from '../../../device/kit/check-arguments.ts';
 import { IMPORT_KEY } from '../../../device/kit/create-object.ts';
-import { allowLost, differencesWithout } from '../../../device/kit/lost-restrictions.ts';
+import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { lengthProblem } from '../../../primitives/keys/check-clear-key.ts';
 import {
   type ClearKey,
@@ -25,7 +25,7 @@ import { putSymmetricKey as putCommand } from '../commands/keys.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { duplicateFindings } from '../objects/duplicates.ts';
 import { blockMethods, fingerprintKey } from '../objects/fingerprints.ts';
-import { inheritanceFindings, inheritedDomains, lostAbilities, requireDomains } from '../objects/inheritance.ts';
+import { differencesOf, inheritanceFindings, inheritedDomains, requireDomains } from '../objects/inheritance.ts';
 import { AES_ALGORITHM, objectInWords } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';
 import { inheritedName, inheritName, nameNotes } from '../objects/meta-objects.ts';
@@ -133,8 +133,7 @@ const creation = yubihsmCreation({
     return [...inheritanceFindings(hsm, args, request), ...nameNotes(hsm, inheritedName(args))];
   },
   async differences(hsm, { extractable = false, ...args }) {
-    const lost = args.like === undefined ? [] : lostAbilities(hsm, args, requestFor(hsm, { ...args, extractable }));
-    return [...differencesWithout({ ...IMPORT_KEY, effect: 'create', input }, args, hsm.name), ...lost];
+    return args.like === undefined ? [] : differencesOf(hsm, args, requestFor(hsm, { ...args, extractable }), 'copy');
   },
   async check(hsm, args) {
     const problem = problemsOf(hsm, args).find((reason) => reason !== null);

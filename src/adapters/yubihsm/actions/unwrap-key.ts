@@ -8,14 +8,14 @@ import type { Finding } from '../../../device/adapter.ts';
 import { blocks, blocksOnError, done, note } from '../../../device/kit/action.ts';
 import { artifact, attributes, key, mechanism } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
-import { allowLost, differencesWithout } from '../../../device/kit/lost-restrictions.ts';
-import { keyDifference } from '../../../device/properties/differences.ts';
+import { keepProtection } from '../../../device/kit/kept-protection.ts';
+import { allowLost } from '../../../device/kit/lost-restrictions.ts';
 import { isWrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { type ArgsOf, object, optional } from '../../../primitives/schema/shape.ts';
 import { putRsaWrappedKey } from '../commands/wrapping.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
 import { type Arriving, duplicateFindings } from '../objects/duplicates.ts';
-import { inheritanceFindings, lostAbilities, requireDomains } from '../objects/inheritance.ts';
+import { differencesOf, inheritanceFindings, requireDomains } from '../objects/inheritance.ts';
 import { inWords, locate, refOf } from '../objects/locate.ts';
 import { inheritedName, inheritName, nameNotes } from '../objects/meta-objects.ts';
 import {
@@ -39,6 +39,7 @@ const input = object({
   mechanism: optional(mechanism),
   'allow-lost': allowLost,
   attributes,
+  'keep-protection': keepProtection,
   capabilities,
   domains: keyDomains,
   label: optional({ kind: 'string', description: 'A label to use instead of that of the key in like' }),
@@ -138,12 +139,7 @@ export const unwrapKey = yubihsmCreation({
   async differences(hsm, args) {
     const { like } = args;
     if (like === undefined) return [];
-    const missingUses = arrivingObject(hsm, { ...args, like }).missingUses;
-    return [
-      ...differencesWithout({ ...UNWRAP_KEY, effect: 'create', input }, args, hsm.name),
-      ...lostAbilities(hsm, args, plannedKey(hsm, { ...args, like })),
-      ...missingUses.map((use) => keyDifference(use, true, `${hsm.name} does not support this use for such a key`)),
-    ];
+    return differencesOf(hsm, args, plannedKey(hsm, { ...args, like }), 'copy');
   },
   target(hsm, args) {
     const { type: objectType, label, id } = arrivingObject(hsm, args);

@@ -4,9 +4,11 @@
  */
 import type { ActionCall, Finding } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
-import { abilityDifference, allowedLosses, lossFindings } from '../../../device/kit/lost-restrictions.ts';
-import type { Difference } from '../../../device/properties/differences.ts';
-import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { type Protecting, requestedAttributes } from '../../../device/kit/kept-protection.ts';
+import { allowedLosses, foreignDifferences, lossFindings, restrictionDifferences } from '../../../device/kit/lost-restrictions.ts';
+import type { NewKeyKind } from '../../../device/properties/compare-keys.ts';
+import { type Difference, plannedDifferences } from '../../../device/properties/differences.ts';
+import { type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
 import {
   isAbility,
   lackedBy,
@@ -16,6 +18,7 @@ import {
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';
 import { domainsMask, domainsText } from '../wire/objects.ts';
 import type { YubiHsm } from '../yubihsm.ts';
+import { attributesOf } from './key-model.ts';
 import { restrictionsOf } from './properties.ts';
 import type { ObjectRequest } from './request-checks.ts';
 import { rightsFromText } from './rights.ts';
@@ -83,7 +86,28 @@ export function inheritanceFindings(hsm: YubiHsm, args: Inheriting, request: Obj
   return [...(question === null ? [] : [question]), ...lossFindings(lost, hsm.name, args['allow-lost'])];
 }
 
-export const lostAbilities = (hsm: YubiHsm, args: Inheriting, request: ObjectRequest): readonly Difference[] =>
-  lackedWords(hsm, args, request)
-    .filter(isAbility)
-    .map((name) => abilityDifference(name, args.like?.record?.restrictions));
+function lostAbilities(hsm: YubiHsm, { like }: Inheriting, request: ObjectRequest): readonly Difference[] {
+  const differences = restrictionDifferences(like?.record?.restrictions ?? {}, restrictionsOf(request), hsm.name);
+  return differences.filter(
+    ({ attribute }) => isAbility(attribute) && hsm.keptRestrictions.some((name) => name === attribute),
+  );
+}
+
+/** Compares the key in `like` with the object that this request creates. */
+export function differencesOf(
+  hsm: YubiHsm,
+  args: Inheriting & Protecting,
+  request: ObjectRequest,
+  kind: NewKeyKind,
+): readonly Difference[] {
+  const old = args.like?.record;
+  if (old === undefined) return [];
+  const { extractable, ...others } = attributesOf({ info: { ...request, origin: 0 }, isHalf: false });
+  const key = {
+    device: hsm.name,
+    attributes: { ...usageOf(others), extractable },
+    requested: requestedAttributes(args),
+  };
+  const own = kind === 'copy' ? foreignDifferences(old, key) : plannedDifferences(old, { ...key, kind });
+  return [...own, ...lostAbilities(hsm, args, request)];
+}

@@ -18,7 +18,6 @@ import {
   secretSuccessor,
   successorNote,
 } from '../../../device/kit/successors/kinds.ts';
-import { keyDifference } from '../../../device/properties/differences.ts';
 import { usesIn } from '../../../primitives/keys/key-record.ts';
 import { type LastingArgsOf, type ObjectShape, object } from '../../../primitives/schema/shape.ts';
 import { keyDomains } from '../actions/arguments.ts';
@@ -26,7 +25,7 @@ import { pairOutputs } from '../actions/generate-pair.ts';
 import { inWords } from '../actions/new-object.ts';
 import { generateAsymmetricKey, generateHmacKey, generateSymmetricKey, generateWrapKey } from '../commands/keys.ts';
 import { yubihsmCreation } from '../objects/creation.ts';
-import { inheritanceFindings, lostAbilities } from '../objects/inheritance.ts';
+import { differencesOf, inheritanceFindings } from '../objects/inheritance.ts';
 import { attributesOf, type HsmObject, kindOf, labelHexOf, objectInWords, placesOf } from '../objects/key-model.ts';
 import { refOf } from '../objects/locate.ts';
 import { inheritedName, inheritName, nameNotes } from '../objects/meta-objects.ts';
@@ -157,10 +156,8 @@ function generating<Input extends ObjectShape>(
     },
     async differences(hsm, args) {
       const successor = planned(hsm, planArguments(spec.input, args));
-      const reason = 'On a YubiHSM, the type of a key decides its uses, so the successor lacks these';
       if (successor === null || typeof successor === 'string') return [];
-      const uses = successor.lost.map((use) => keyDifference(use, true, reason));
-      return [...uses, ...lostAbilities(hsm, replaced(args), successor)];
+      return differencesOf(hsm, replaced(args), successor, 'successor');
     },
     /** The plan may be old, and the device would accept a second key with the label under another id. */
     async check(hsm, args) {

@@ -36,9 +36,8 @@ function hasSeveralUsages({ type, attributes }: KeyRecord): boolean {
 
 const POLICY = { effect: sorted, indifferent: '', way: 'Change the key policy with aws kms put-key-policy.' };
 
-/** The gate compares `hmac_hash` and `allow_lost` with the key itself. */
+/** The gate compares `hmac_hash` and `allow_lost` with the key itself, and late-corrections.ts has `extractable`. */
 export const LASTING_INPUTS: Readonly<Record<string, LastingInput>> = {
-  extractable: {},
   exportable: {},
   // A key of a YubiHSM keeps its own domains, and the gate compares them.
   domains: { effect: (value, { rights }) => rights === undefined && sorted(value), indifferent: '' },

@@ -1,5 +1,6 @@
 /** Names the edits of a migration that have come too late, because `migrate` never changes a key that has arrived. */
 
+import { isOfHsm } from '../../../device/kit/kept-protection.ts';
 import { applicationName } from '../../../device/names/application-name.ts';
 import { replacingStageOf } from '../../../playbook/stages.ts';
 import { keys as counted } from '../../../primitives/encoding/quantities.ts';
@@ -17,7 +18,7 @@ import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { isPreparedKey } from '../../../records/ledger/prepared-keys.ts';
 import { rollbacksOf } from '../../../records/ledger/way-back.ts';
 import { listedUsageIn } from '../../../records/plans/decision.ts';
-import { type Listing, namedSuccessorIn } from '../../../records/plans/key-list.ts';
+import { type Listing, namedKey, namedSuccessorIn } from '../../../records/plans/key-list.ts';
 import type { OpenMigration } from '../progress.ts';
 import { givenInputs } from '../stages/stage.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
@@ -72,7 +73,14 @@ export function lateCorrections(
       });
     // The gate compares the usage in a row with the key itself, and the input does not count for such a key.
     const own = listing !== undefined && listedUsageIn(listing) !== undefined ? { ...inputs, usage: 'none' } : inputs;
-    for (const { difference, way } of changedInputs(arrival, record, own))
+    const decided = {
+      now: ledger.decidedFor('extractable', namedKey(record)),
+      id: ledger.whereabouts.find(record)?.id,
+    };
+    for (const { difference, way } of [
+      ...changedInputs(arrival, record, own),
+      ...changedExport(arrival, record, inputs, decided),
+    ])
       addTo(namesByDifference, difference, { name: label || shownName(record), arrival, way });
   }
   const notes = [...namesByDifference].map(([difference, late]) =>
@@ -169,4 +177,20 @@ function* changedInputs({ by }: Arrival, key: KeyRecord, inputs: Readonly<Record
     if (effect(wanted, key) !== effect(used, key))
       yield { difference: `${name}: ${used || '""'}, but that input is ${wanted || '""'} now`, way };
   }
+}
+
+/** A decision about the key takes precedence over the input, which concerns only copies. */
+function* changedExport(
+  { by, kind }: Arrival,
+  key: KeyRecord,
+  inputs: Readonly<Record<string, string>>,
+  decided: { readonly now: string | undefined; readonly id: number | undefined },
+) {
+  const wanted = decided.now ?? (kind === 'successor' ? undefined : inputs.extractable);
+  const used = by.inputs?.extractable && (by.exportDecisions?.get(decided.id ?? -1) ?? by.inputs.extractable);
+  if (wanted === undefined || used === undefined) return;
+  const isExportable = (value: string): boolean => value === 'true' || (value === 'same' && isOfHsm(key.attributes));
+  if (isExportable(wanted) === isExportable(used)) return;
+  const source = decided.now === undefined ? 'input' : 'decision';
+  yield { difference: `extractable: ${isExportable(used)}, but that ${source} is ${wanted} now`, way: undefined };
 }

@@ -34,6 +34,7 @@ import {
 } from '../../../records/approvals/statement.ts';
 import { decisionsIn } from '../../../records/plans/decision.ts';
 import { oldKeysSentence } from '../../../records/plans/effects.ts';
+import { differencesToSign } from '../../../records/plans/final-sentences.ts';
 import { type MigrationPlan, promisedItems, sizeOf } from '../../../records/plans/migration-plan.ts';
 import { itemName } from '../../../records/plans/model.ts';
 import { GET_NEW_CSR, onlyWritesRequests } from '../../../records/plans/rewriting.ts';
@@ -217,7 +218,8 @@ function subjectOf(plan: MigrationPlan): PlanRequest['about'] {
     `I approve one run of each of these stages, from ${head.from} to ${head.to}.`,
     ...working.map(({ stage, own }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)} ${effectsToSign(own)}`),
     ...decisionsToSign(plan),
-    ...lossesToSign(finalSentencesOfAll(heads, { namesInputs: false }), heads),
+    ...lossesToSign(finalSentencesOfAll(heads), heads),
+    ...heads.flatMap((own) => differencesToSign(own)),
     oldKeysSentence(
       head.from,
       working.flatMap(({ own }) => own.effects ?? []),

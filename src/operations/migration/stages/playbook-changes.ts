@@ -19,6 +19,11 @@ import type { StagePlaybook } from './stage.ts';
 
 type Fields = Readonly<Record<string, Json>>;
 
+const CHANGES: Readonly<Partial<Record<StageName, (work: Work, playbook: Playbook) => Promise<Playbook>>>> = {
+  escrow: withExportableCopies,
+  certificates: withInheritance,
+};
+
 /**
  * `usual` is the playbook of the package. An edited copy in the folder takes its place, because it may have approvals.
  */
@@ -32,7 +37,7 @@ export async function playbookOf(
     migration.playbooks?.[stage] ?? (await editedCopies(usual, options))[0] ?? usual,
     options,
   );
-  const playbook = stage === 'certificates' ? await withInheritance(work, written) : written;
+  const playbook = (await CHANGES[stage]?.(work, written)) ?? written;
   if (!isRetiring(stage)) requireKeepsKeys(playbook);
   const isLenient = bringsObjects(stage) && playbook.file?.isShipped === true;
   return await withApproval(work, isLenient ? await withStopForMany(work, playbook) : playbook);
@@ -91,6 +96,14 @@ async function withApproval(work: Work, playbook: Playbook): Promise<StagePlaybo
   });
   const step = playbook[block][index];
   return { ...approved, approvedStep: step?.approval === null ? step.id : undefined };
+}
+
+/** The decision `extractable` takes the place of that input for its keys, but a locked escrow copy would be useless. */
+function withExportableCopies(work: Work, playbook: Playbook): Promise<Playbook> {
+  const value = playbook.inputs.extractable?.type === 'string' ? "'true'" : 'true';
+  const fixed = (step: Fields): Fields =>
+    JSON.parse(JSON.stringify(step).replaceAll(/\binputs\.extractable\b/g, value));
+  return withSteps(work, playbook, 'each', fixed);
 }
 
 /** Gives each certificate the label and chain of the old one, also in a playbook of the operator. */

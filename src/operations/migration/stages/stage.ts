@@ -3,18 +3,18 @@
 import { existsSync } from 'node:fs';
 import type { FileStates } from '../../../device/built-in/file-states.ts';
 import { KeyNotes } from '../../../device/properties/key-notes.ts';
-import { differenceSentences } from '../../../plan/forecast/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../../../plan/forecast/highlights.ts';
 import type { Limits } from '../../../plan/plan-items.ts';
 import type { Pin } from '../../../plan/saved/pin.ts';
 import { inputsOf, type Migration } from '../../../playbook/migration-file.ts';
 import type { Playbook } from '../../../playbook/model.ts';
-import { isRetiring, type StageName } from '../../../playbook/stages.ts';
+import { isRetiring, STAGES, type StageName } from '../../../playbook/stages.ts';
 import { operatorError } from '../../../primitives/errors/or-error.ts';
 import { keyKind, shownLabel, shownName } from '../../../primitives/keys/key-record.ts';
 import { groupBy } from '../../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { statementIn } from '../../../records/ledger/run-facts.ts';
+import { differenceSentences, differencesAsJson } from '../../../records/plans/difference-sentences.ts';
 import { lastingEffectLines } from '../../../records/plans/effects.ts';
 import type { KeyList } from '../../../records/plans/key-list.ts';
 import {
@@ -89,6 +89,7 @@ async function optionsFor(work: Work, { name, playbook, input, pinned, device = 
   const given = Object.entries({ ...givenInputs(work), ...input }).filter(
     ([each]) =>
       Object.hasOwn(playbook.inputs, each) &&
+      each !== STAGES[name].ignores &&
       // A saved plan stores all inputs except secrets. An input from the command line must equal the stored value.
       (pinned === undefined || playbook.inputs[each]?.type === 'secret' || Object.hasOwn(options.input, each)),
   );
@@ -312,6 +313,7 @@ export function stageDocument(
     ...(hasOwnPlaybook(described) && { isOwnPlaybook: true }),
     mechanisms: head.mechanisms ?? {},
     trials: head.trials ?? [],
+    diff: differencesAsJson(head),
     differences: differenceSentences(head.differences),
     notes: [...first, ...notes.sentences],
     cannotBeUndone: finalSentences(head),

@@ -19,7 +19,7 @@ const PURPOSES: readonly (readonly Usage[])[] = [
   ['derive'],
 ];
 
-const usesOf = (record: KeyRecord): readonly Usage[] => neededUses(record, usesIn(record.attributes), 'copy');
+const usesOf = (record: KeyRecord): readonly Usage[] => neededUses(record, usesIn(record.attributes));
 
 const hasSeveralPurposes = (record: KeyRecord): boolean =>
   PURPOSES.filter((purpose) => usesOf(record).some((use) => purpose.includes(use))).length > 1;

@@ -67,7 +67,7 @@ async function unwrapForNow(token: Token, args: Args, unwrapping: KeyFacts) {
     algorithm: like.record?.algorithm,
     id: '',
     label: '',
-    attributes: arrivingAttributes(args),
+    attributes: await arrivingAttributes(token, args),
   });
   const required = template.required.map((each) => (each.type === CKA.TOKEN ? boolAttribute(CKA.TOKEN, false) : each));
   const session = { ...template, required };

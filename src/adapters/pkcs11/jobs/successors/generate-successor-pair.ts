@@ -55,9 +55,9 @@ import { differences } from '../../objects/template.ts';
 import { ecdhFindings } from '../../operations/key-agreement.ts';
 import { canSign, signRandomData } from '../../operations/signature.ts';
 import { generationFindings, OTHER_GENERATOR } from '../../probes/generation-trial.ts';
-import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
 import { droppedUses, type IdleChoice, trialFindings, withUses } from './accepted-uses.ts';
+import { successorDifferences } from './successor-differences.ts';
 
 const input = object({ ...GENERATE_SUCCESSOR_PAIR.input.fields, ...RESTRICTION_ARGUMENTS });
 type Args = LastingArgsOf<typeof input>;
@@ -92,7 +92,6 @@ async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]
   const { locator, record } = args.like;
   return [
     ...(await restrictionFindings(token, { ...locator, isGenerated: true }, args)),
-    ...(record === undefined ? [] : successorFindings(token, record)),
     ...(record === undefined ? [] : await ecdhFindings(token, record)),
     ...(await trialFindings(token, choiceFor(token, args))),
     finding,
@@ -194,6 +193,11 @@ export const generateSuccessorPair = pkcs11Creation({
     if (like === undefined) return [];
     const args = { ...more, like, 'modulus-bits': bits, curve };
     return await token.guard('reading', 'look for its successor', () => findingsFor(token, args));
+  },
+  async differences(token, { like, 'modulus-bits': bits = 2048, curve = 'P-256', ...more }) {
+    const pair = like && successorOf(token, { ...more, like, 'modulus-bits': bits, curve });
+    if (like === undefined || typeof pair !== 'object') return [];
+    return successorDifferences(token, { ...more, like }, { ...pair.kind, attributes: pair.attributes.private });
   },
   target(token, args) {
     const { kind, label, publicLabel } = requireSuccessor(token, args);

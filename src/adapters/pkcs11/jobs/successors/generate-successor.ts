@@ -40,9 +40,9 @@ import { pkcs11Creation } from '../../objects/creation.ts';
 import { nameOf, type ObjectIndex, type ObjectName, parseName } from '../../objects/object-index.ts';
 import { differences } from '../../objects/template.ts';
 import { OTHER_GENERATOR } from '../../probes/generation-trial.ts';
-import { successorFindings } from '../../probes/key-limits.ts';
 import type { Token } from '../../token.ts';
 import { droppedUses, type IdleChoice, trialFindings, withUses } from './accepted-uses.ts';
+import { successorDifferences } from './successor-differences.ts';
 
 const input = object({ ...GENERATE_SUCCESSOR.input.fields, ...RESTRICTION_ARGUMENTS });
 type Args = LastingArgsOf<typeof input>;
@@ -116,7 +116,6 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
   return [
     ...(await restrictionFindings(token, kind, args)),
-    ...successorFindings(token, { ...successor, ...kind }),
     ...(await trialFindings(token, choiceFor(token, args))),
     successorNote(successor),
   ];
@@ -137,6 +136,12 @@ export const generateSuccessor = pkcs11Creation({
         ),
       );
     }),
+  async differences(token, { like, type = 'same', ...more }) {
+    const successor = like && successorOf(token, { ...more, like, type });
+    return like === undefined || typeof successor !== 'object'
+      ? []
+      : successorDifferences(token, { ...more, like }, successor);
+  },
   target: (token, args) => targetOf(args.like, requireSuccessor(token, args)),
   /**
    * Refuses a second successor. `expect` finds only one of the requested type, and another run may have generated one

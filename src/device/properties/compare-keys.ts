@@ -1,0 +1,152 @@
+/**
+ * The one comparison of an old key with its copy or successor, in both directions. A plan gives it the new key that it
+ * predicts, and the gate gives it the key that it has read.
+ */
+import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
+import { isReadable, type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
+import {
+  HIDDEN,
+  isAbility,
+  lackedBy,
+  RESTRICTION_NAMES,
+  type RestrictionName,
+  ruleOf,
+} from '../../primitives/keys/restrictions.ts';
+
+export type DifferenceEffect = 'can-do-less' | 'can-do-more' | 'none';
+
+export interface KeyDifference {
+  /** A use, a protection or a restriction, such as `decrypt`, `sensitive` or `end-date`. */
+  readonly attribute: string;
+  /** The value of the old key: `true`, `false`, `set`, `none` or `unknown`. */
+  readonly from: string;
+  /** The value of the new key, in the same words. It is `other` if both keys have a value. */
+  readonly to: string;
+  readonly effect: DifferenceEffect;
+}
+
+export type NewKeyKind = 'copy' | 'successor';
+
+/** The uses are those that the device performs, whatever the attributes of the key say. */
+export type NewProperties = Pick<KeyRecord, 'attributes' | 'restrictions'>;
+
+/** A use that is absent from the attributes is unknown, so the new key neither needs nor gains it. */
+export type OldProperties = NewProperties & Pick<KeyRecord, 'class' | 'type' | 'algorithm' | 'rights'>;
+
+export const compareKeys = (old: OldProperties, next: NewProperties, kind: NewKeyKind): readonly KeyDifference[] => [
+  ...useDifferences(old, next),
+  ...protectionDifferences(old, next, kind),
+  ...restrictionDifferences(old, next),
+];
+
+const flipped = (attribute: string, from: boolean, effect: DifferenceEffect): KeyDifference => ({
+  attribute,
+  from: String(from),
+  to: String(!from),
+  effect,
+});
+
+/** A use that the device of the new key does not report counts as lost. */
+function useDifferences(old: OldProperties, { attributes }: NewProperties): readonly KeyDifference[] {
+  const differing = USAGE_ATTRIBUTES.filter((use) => old.attributes[use] === (attributes[use] !== true));
+  if (differing.length === 0) return [];
+  const impossible = impossibleUses(old);
+  const effectOf = (use: Usage): DifferenceEffect => {
+    if (impossible.includes(use)) return 'none';
+    if (old.attributes[use] === true) return 'can-do-less';
+    // Whoever can compute a MAC can verify one too.
+    return use === 'verify' && old.attributes.sign === true ? 'none' : 'can-do-more';
+  };
+  return differing.map((use) => flipped(use, old.attributes[use] === true, effectOf(use)));
+}
+
+const PROTECTIONS = ['extractable', 'sensitive', 'private'] as const;
+
+/** A successor has new material, which no application has exported or read yet. */
+function protectionDifferences(old: NewProperties, next: NewProperties, kind: NewKeyKind): readonly KeyDifference[] {
+  const less: DifferenceEffect = kind === 'copy' ? 'can-do-less' : 'none';
+  const effects: Readonly<Record<(typeof PROTECTIONS)[number], (from: boolean) => DifferenceEffect>> = {
+    extractable: (from) => (from ? less : 'can-do-more'),
+    sensitive: (from) => {
+      if (!isReadable((from ? next : old).attributes)) return 'none';
+      return from ? 'can-do-more' : less;
+    },
+    // Applications need a login for the new device anyway.
+    private: (from) => (from ? 'can-do-more' : 'none'),
+  };
+  return PROTECTIONS.flatMap((name) => {
+    const [from, to] = [old.attributes[name], next.attributes[name]];
+    return from === undefined || to === undefined || from === to ? [] : flipped(name, from, effects[name](from));
+  });
+}
+
+/** An application of the old key can fail on a new key that has one of these. */
+const LIMITS: readonly RestrictionName[] = [
+  'allowed-mechanisms',
+  'always-authenticate',
+  'wrap-template',
+  'unwrap-template',
+  'derive-template',
+  'wrap-with-trusted',
+  'start-date',
+  'end-date',
+  'usage-limit',
+];
+
+const valueWord = (value: string | undefined): string => {
+  if (value === undefined) return 'none';
+  return value === HIDDEN ? 'unknown' : 'set';
+};
+
+function restrictionDifferences(old: OldProperties, next: NewProperties): readonly KeyDifference[] {
+  const [before, after] = [old.restrictions ?? {}, next.restrictions ?? {}];
+  const differs = (name: RestrictionName, effect: DifferenceEffect): KeyDifference => {
+    const [from, to] = [valueWord(before[name]), valueWord(after[name])];
+    return { attribute: name, from, to: from === 'set' && to === 'set' ? 'other' : to, effect };
+  };
+  // `readable` repeats the attribute `sensitive`.
+  const lacked: readonly RestrictionName[] = lackedBy(after, before).filter((name) => name !== 'readable');
+  const added = lackedBy(before, after).filter((name) => after[name] !== HIDDEN && !lacked.includes(name));
+  // A token expresses the finer rights of another kind of device as allowed mechanisms.
+  const isTranslated = (name: RestrictionName): boolean =>
+    name === 'allowed-mechanisms' && (old.rights !== undefined || before['oaep-only'] !== undefined);
+  return [
+    ...lacked.map((name) => differs(name, isAbility(name) ? 'can-do-less' : 'can-do-more')),
+    ...added.filter((name) => ruleOf(name).isLocal).map((name) => differs(name, 'can-do-more')),
+    ...added.filter((name) => LIMITS.includes(name) && !isTranslated(name)).map((name) => differs(name, 'can-do-less')),
+  ];
+}
+
+export const isUse = (attribute: string): attribute is Usage => USAGE_ATTRIBUTES.some((use) => use === attribute);
+
+export const isRestriction = (attribute: string): attribute is RestrictionName =>
+  RESTRICTION_NAMES.some((name) => name === attribute);
+
+/** This word in `allow_lost` accepts a use or an export that the old key refuses. */
+export const GAIN_CONSENT = 'purpose';
+
+/** Returns the word in `allow_lost` that accepts the difference, or null if the difference needs no consent. */
+export function consentTo({ attribute, effect }: Pick<KeyDifference, 'attribute' | 'effect'>): string | null {
+  if (effect === 'none') return null;
+  if (isRestriction(attribute)) return attribute;
+  if (effect === 'can-do-more') return GAIN_CONSENT;
+  // A copy that is locked or sensitive cannot be repaired, so keeping its old key would help nobody.
+  return isUse(attribute) ? attribute : null;
+}
+
+/** Says what a new key can do although its old key cannot, for example `decrypt and be exported`. */
+export function gainsInWords(gains: readonly Pick<KeyDifference, 'attribute'>[]): string {
+  const verbs: Readonly<Record<string, string>> = {
+    extractable: 'be exported',
+    sensitive: 'be read',
+    private: 'be used without a login',
+  };
+  return new Intl.ListFormat('en').format(gains.map(({ attribute }) => verbs[attribute] ?? attribute));
+}
+
+/** A device in FIPS mode only decrypts with triple DES, and a wrap is an encryption. */
+export const withoutEncryption = ({ attributes }: NewProperties): NewProperties['attributes'] => ({
+  ...attributes,
+  encrypt: false,
+  wrap: false,
+});
