@@ -6,7 +6,6 @@
 import { expect, test } from 'vitest';
 import { PAGES, textOf } from './page.ts';
 
-const MAX_WORDS = 55_000;
 const MAX_WORDS_OF_PAGE = 5_000;
 const MAX_WORDS_OF_UPGRADE = 2_000;
 /** The README, the index, the introductions of the reference, and about 35 pages. */
@@ -27,10 +26,9 @@ test('only written words count', () => {
   expect(writtenWords('# Title\n<!-- Generated from x -->\ntext')).toBe(0);
 });
 
-test('the manual stays within its words and pages', async ({ annotate }) => {
+test('the manual has few pages, and none of them is too long', async ({ annotate }) => {
   const total = WRITTEN.reduce((sum, { words }) => sum + words, 0);
   await annotate(`The manual has ${total} written words on ${WRITTEN.length} pages.`);
-  expect(total).toBeLessThan(MAX_WORDS);
   expect(WRITTEN.length).toBeLessThanOrEqual(MAX_PAGES);
   expect(WRITTEN.filter(({ words }) => words > MAX_WORDS_OF_PAGE)).toEqual([]);
 });

@@ -8,7 +8,7 @@ import { CKU } from '../../../src/adapters/pkcs11/module/constants.ts';
 import type { Cryptoki, Handle } from '../../../src/adapters/pkcs11/module/cryptoki.ts';
 import { loadNativeModule } from '../../../src/adapters/pkcs11/native/native-module.ts';
 import { SERVED_SIMULATORS } from '../../../src/simulators/served.ts';
-import { servedTarget } from '../kms/served-target.ts';
+import { type ServedTarget, servedTarget } from '../kms/served-target.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE, useSoftHsm } from '../modules/softhsm.ts';
 import { VaultServer } from '../vault/vault-server.ts';
 
@@ -25,6 +25,7 @@ export interface TestDevice {
   /** The label of a token. It is empty for the other kinds. */
   readonly token: string;
   readonly vault?: VaultServer;
+  readonly kms?: ServedTarget;
 }
 
 const entryOf = (role: string, settings: object): string => `  ${role}: ${JSON.stringify(settings)}\n`;
@@ -38,7 +39,10 @@ export function newToken(role: string): TestDevice {
 /** keyferry gets only the policy of the manual on a Vault. */
 export async function newTarget(target: Target): Promise<TestDevice> {
   if (target === 'pkcs11') return newToken('target');
-  if (target === 'kms') return { entry: (await servedTarget()).entry, env: {}, token: '' };
+  if (target === 'kms') {
+    const kms = await servedTarget();
+    return { entry: kms.entry, env: {}, token: '', kms };
+  }
   if (target === 'yubihsm') {
     const served = await SERVED_SIMULATORS.yubihsm?.serve({ port: 0, stateDir: null, options: {}, env: {} });
     onTestFinished(() => served?.close());
