@@ -1,4 +1,5 @@
 /** Finds out from the declarations of an adapter how a key gets into its device. */
+
 import type { ActionSpec } from '../device/action-spec.ts';
 import {
   type ActionCall,
@@ -7,6 +8,7 @@ import {
   type Outputs,
   type SourceFingerprint,
 } from '../device/adapter.ts';
+import { GAIN_CONSENT } from '../device/properties/compare-keys.ts';
 import { ClearKey, checkValueOfClearKey } from '../primitives/keys/clear-key.ts';
 import { type KeyRecord, type KeyRef, labelHex } from '../primitives/keys/key-record.ts';
 import { isPublicKey, pemFromSpki } from '../primitives/keys/public-key.ts';
@@ -105,6 +107,8 @@ const unwrapRoute = (spec: ActionSpec, role: Role<'unwrap'>): ArrivalRoute => ({
     const creation = fixture.call(spec, {
       [role.wrapped]: wrapped(sample, pem, mechanism, damage),
       [role.unwrappingKey]: keyIn(pair, 'private_key'),
+      // On some devices, the type of a key decides its uses.
+      ...('allow-lost' in spec.input.fields && { 'allow-lost': GAIN_CONSENT }),
       [role.like]: sample.like,
       mechanism: mechanism.name,
     });

@@ -290,7 +290,7 @@ describe('a command line', () => {
       'an input that is not true or false',
       ['plan', 'playbook.yaml', '-i', 'extractable=yes'],
       'input-invalid',
-      /extractable must be true or false/,
+      /extractable must be one of same, true, false/,
     ],
     [
       'a binding of an unknown role',

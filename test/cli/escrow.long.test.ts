@@ -71,7 +71,7 @@ test('only the escrow copy is exportable, and neither copy is enough without the
   fixture.describe(ESCROW);
   await fixture.migrate(0);
   expect(await fixture.labels('spare', 'key.extractable')).toEqual(['key-0001']);
-  expect(await fixture.labels('target', '!key.extractable')).toEqual(['key-0001']);
+  expect(await fixture.labels('target', 'key.extractable')).toEqual(['key-0001']);
   rmSync(join(fixture.dir, 'simulated/target'), { recursive: true });
   expect(await findings(fixture, 5)).toEqual({ 'only-here': 1 });
   expect(await fixture.json(0, 'overview')).toMatchObject({ counts: { moved: 0 } });

@@ -27,9 +27,9 @@ const ROUTINE = [/always-sensitive/, /has 1 certificate/];
 
 test('a plan begins with what cannot be undone, and a terminal shows the routine only with --verbose', async () => {
   const fixture = await withKeysAndPairs();
-  const locked = 'Cannot be undone: The copies of 5 keys can never be exported again. To keep them exportable,';
-  const plan = await onTerminal(fixture, 'plan', 'to-hsm', '-i', 'wrapping_bits=2048');
-  expect(plan.split('\n')[2]).toBe(`${locked} use -i extractable=true.`);
+  const locked = 'Cannot be undone: The copies of 5 keys can never be exported again.';
+  const plan = await onTerminal(fixture, 'plan', 'to-hsm', '-i', 'wrapping_bits=2048', '-i', 'extractable=false');
+  expect(plan.split('\n')[2]).toBe(locked);
   expect(plan.match(/Will move/g)).toHaveLength(1);
   for (const pattern of [...ROUTINE, /throw-away/, /of 7 keys/]) expect(plan).not.toMatch(pattern);
   const verbose = await onTerminal(fixture, 'migrate', '--dry-run', '--verbose');

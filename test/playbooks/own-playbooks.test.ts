@@ -209,9 +209,11 @@ each: [{ do: classic.set-attribute, with: { key: "\${{ key }}", name: label, val
   });
 
   test('advises no input that the playbook lacks', async () => {
-    const fixture = await withKeys(MAIN.replace(/^ +(extractable: \{|attributes:).*\n/gm, ''));
+    const fixture = await withKeys(
+      MAIN.replace(/^ +(extractable:(\n {4}.*)+|attributes:.*|keep-protection:.*)\n/gm, ''),
+    );
     const { stdout } = await fixture.keyferry('plan', 'mine.yaml');
-    expect(stdout).toContain('use "attributes: { extractable: true }" in the playbook');
+    expect(stdout).toContain('extractable true -> false. The step locks its copy, unless it has keep-protection: true');
     expect(stdout).not.toContain('-i extractable');
   });
 

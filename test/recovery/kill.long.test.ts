@@ -37,7 +37,7 @@ async function expectWhole(migration: SimulatedMigration, count: number): Promis
   const target = await migration.keys('cluster');
   expect(source).toHaveLength(count);
   expect(target.map(keyName).sort()).toEqual(source.map(keyName).sort());
-  expect(target.every((key) => key.attributes.extractable === false && key.attributes.sensitive === true)).toBe(true);
+  expect(target.every((key) => key.attributes.extractable === true && key.attributes.sensitive === true)).toBe(true);
 }
 
 async function expectChain(dir: string, run: string): Promise<void> {

@@ -10,11 +10,11 @@ import { isWrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { type ObjectShape, object, optional, required, withDefault } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
 import type { AdapterSpec, ContractName } from '../adapter.ts';
+import { keepProtection } from '../properties/kept-protection.ts';
 import { artifact, attributes, extractable, key, label, mechanism, optionalKey, permanent } from './arguments.ts';
 import { CREATES_KEY, UNWRAP_KEY } from './create-object.ts';
 import { EXPORT_PUBLIC_KEY } from './export-public-key.ts';
 import { CHECK_REWRAP, FIND_KEY, REWRAP_KEY, SET_USAGE } from './kek-contract.ts';
-import { keepProtection } from './kept-protection.ts';
 import { allowLost } from './lost-restrictions.ts';
 import { REQUIRE_ATTRIBUTE } from './require-attribute.ts';
 import {

@@ -22,7 +22,7 @@ import { FOREIGN_PUBLIC_KEY, needsPairProof, ownershipOf, whyUnproven } from '..
 import { whyStale } from '../../device/receipts.ts';
 import { sameFingerprint } from '../../primitives/keys/fingerprint.ts';
 import { type KeyRecord, type KeyRef, type Locator, locatorName, usesIn } from '../../primitives/keys/key-record.ts';
-import { isAbility, RESTRICTION_NAMES, UNSPENT_USES } from '../../primitives/keys/restrictions.ts';
+import { isAbility, RESTRICTION_NAMES, UNSPENT_USES, withoutRestrictions } from '../../primitives/keys/restrictions.ts';
 import { unfinishedSuccessor } from '../../records/ledger/arrival-facts.ts';
 import type { Arrival } from '../../records/ledger/facts.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';

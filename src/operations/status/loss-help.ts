@@ -73,6 +73,10 @@ const WORDS: Readonly<Record<LossName | `${LossPrefix}:`, LossHelp>> = {
     'Older versions of the key can protect new data again.',
     'Move the key to another Vault.',
   ),
+  'min-decryption-version': limit(
+    'The new key decrypts or verifies with a version that its owner has withdrawn.',
+    'Move the key to another Vault, and repeat migrate after each change of this setting.',
+  ),
   domains: limit(
     'Other applications than before can use the new key on a YubiHSM.',
     'Use a login that is in the domains of the old key.',

@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { type TriesRoutes, triesRoutes } from '../../device/abilities.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
-import { requestedAttributes } from '../../device/kit/kept-protection.ts';
 import { prove } from '../../device/proof/prove.ts';
+import { requestedAttributes } from '../../device/properties/kept-protection.ts';
 import { kindName, type Obstacle, type Trial, type TrialRequest, type Tried } from '../../device/trial.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { losesHmacType } from '../../primitives/keys/allowed-losses.ts';

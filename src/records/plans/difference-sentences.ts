@@ -34,7 +34,7 @@ function valuesInWords(differences: readonly CountedDifference[]): string {
 
 /**
  * Returns one sentence for each group of objects that differ in the same way for the same reason, such as
- * `1 key (intake) can do more: decrypt false -> true. …`. It has no reason if `isExplained` says that another line has it.
+ * `1 key (intake) can do more: decrypt false -> true.` The reason follows, unless another line has explained it.
  */
 export function differenceSentences(
   differences: readonly CountedDifference[] = [],

@@ -41,7 +41,10 @@ const isFinal = (difference: CountedDifference): boolean =>
 
 /** The diff for a reader who also has the `finalSentences`. It leaves out the differences without an effect. */
 export const notableDifferences = ({ differences = [] }: Pick<PlanHead, 'differences'>): readonly string[] =>
-  differenceSentences(differences.filter(hasEffect), isFinal);
+  differenceSentences(
+    differences.filter(hasEffect),
+    (each) => isFinal(each) && (!isLocking(each) || each.isRequested === true),
+  );
 
 /** Approvers read the `finalSentences` too, and some devices sign only a few kilobytes. */
 export const differencesToSign = ({ differences = [] }: PlanHead, isSaid = isFinal): readonly string[] =>

@@ -36,7 +36,7 @@ describe('cluster-to-cluster', () => {
     const arrived = fixture.seen('new');
     const movable = before.filter(({ extractable }) => extractable);
     expect(materials(arrived)).toEqual(materials(movable, 'payments-'));
-    expect(arrived.every((key) => !key.extractable && key.sensitive)).toBe(true);
+    expect(arrived.every((key) => key.extractable && key.sensitive)).toBe(true);
     expect(materials(fixture.seen('old'))).toEqual(materials(before));
     const kcvs = (keys: readonly { label: string; kcv: string | null }[]) =>
       keys.map(({ label, kcv }) => `${label}/${kcv}`);

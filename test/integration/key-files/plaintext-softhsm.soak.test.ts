@@ -68,7 +68,7 @@ describe('a migration with SoftHSM tokens', () => {
     expect(lastJson(moved)).toMatchObject({ summary: { total: 14, migrated: 13, skipped: 1 }, leftovers: [] });
     const after = migration.reopen();
     expect(after.target.see().map(name).sort()).toEqual(movable());
-    expect(after.target.see().every(({ extractable, sensitive }) => !extractable && sensitive)).toBe(true);
+    expect(after.target.see().every(({ extractable, sensitive }) => extractable && sensitive)).toBe(true);
     expect(after.source.see().map(name).sort()).toEqual(before.map(name).sort());
     await emptyTarget();
   });

@@ -284,12 +284,12 @@ describe('the other attributes of keys', () => {
       ({ count, object, attribute }) => `${count} ${object} ${attribute}`,
     );
 
-  const KEEP = ['-i', 'keep=private,sensitive,sign-recover', '-i', 'extractable=true'];
+  const KEEP = ['-i', 'keep=private'];
 
   it('are named once with a count if keyferry tightens them, and the subject travels', async () => {
     const fixture = aFixture();
     addKeys(fixture);
-    const locking = ['hsm-to-hsm', '-i', 'allow_lost=readable'] as const;
+    const locking = ['hsm-to-hsm', '-i', 'extractable=false'] as const;
     expect((await named(fixture, ...locking)).sort()).toEqual([
       '1 key sign-recover',
       '1 public key key-gen-mechanism',

@@ -97,7 +97,7 @@ describe('a migration between two SoftHSM tokens', () => {
     expect(
       arrived
         .filter((key) => key.label.startsWith('payments-') && key.label !== there.label)
-        .every((key) => !key.extractable && key.sensitive),
+        .every((key) => key.extractable && key.sensitive),
     ).toBe(true);
     expect(foreign(arrived)).toEqual(foreign(targetBefore));
     expect(arrived).toHaveLength(28 + 5);

@@ -35,14 +35,21 @@ const KEYS: readonly Key[] = [
   { label: 'signer', uses: ['SIGN'], isPair: true },
 ];
 
-const flags = (all: readonly string[], { uses }: Key) => Object.fromEntries(all.map((use) => [use, uses.includes(use)]));
+const flags = (all: readonly string[], { uses }: Key) =>
+  Object.fromEntries(all.map((use) => [use, uses.includes(use)]));
 
 async function create(module: Cryptoki, session: Handle, key: Key, isExportable: boolean): Promise<void> {
   const name = { TOKEN: true, LABEL: key.label, ID: randomBytes(2) };
   const usual = { ...name, PRIVATE: true, SENSITIVE: !key.isReadable, EXTRACTABLE: isExportable };
   const ofBoth = ['DECRYPT', 'SIGN', 'UNWRAP', 'DERIVE'];
   if (key.isPair) {
-    const half = template({ ...name, MODULUS_BITS: 2048, PUBLIC_EXPONENT: Uint8Array.of(1, 0, 1), ENCRYPT: false, WRAP: false });
+    const half = template({
+      ...name,
+      MODULUS_BITS: 2048,
+      PUBLIC_EXPONENT: Uint8Array.of(1, 0, 1),
+      ENCRYPT: false,
+      WRAP: false,
+    });
     const own = template({ ...usual, ...flags([...ofBoth, 'SIGN_RECOVER'], key) });
     await module.C_GenerateKeyPair(session, { type: CKM.RSA_PKCS_KEY_PAIR_GEN }, half, own);
   } else {
@@ -53,7 +60,14 @@ async function create(module: Cryptoki, session: Handle, key: Key, isExportable:
 
 async function working(trials: Trials): Promise<readonly Operation[]> {
   const found: Operation[] = [];
-  for (const name of OPERATIONS) if (await trials[name]?.().then(() => true, () => false)) found.push(name);
+  for (const name of OPERATIONS)
+    if (
+      await trials[name]?.().then(
+        () => true,
+        () => false,
+      )
+    )
+      found.push(name);
   return found;
 }
 
@@ -83,8 +97,10 @@ const onToken = (token: string, { label, isPair }: Key): Promise<readonly Operat
 const TEXT = Buffer.from(BLOCK).toString('base64');
 
 function inKms({ kms }: TestDevice, { label, isPair }: Key): Promise<readonly Operation[]> {
-  const ask = (operation: string, input: object) => kms?.ask(operation, { KeyId: `alias/keyferry/${label}`, ...input }) ?? Promise.reject();
-  const encrypt = () => ask('Encrypt', { Plaintext: TEXT, ...(isPair && { EncryptionAlgorithm: 'RSAES_OAEP_SHA_256' }) });
+  const ask = (operation: string, input: object) =>
+    kms?.ask(operation, { KeyId: `alias/keyferry/${label}`, ...input }) ?? Promise.reject();
+  const encrypt = () =>
+    ask('Encrypt', { Plaintext: TEXT, ...(isPair && { EncryptionAlgorithm: 'RSAES_OAEP_SHA_256' }) });
   return working({
     encrypt,
     decrypt: async () => ask('Decrypt', { CiphertextBlob: (await encrypt()).CiphertextBlob }),
@@ -142,7 +158,9 @@ test.each(everyNth(2, ROWS))(
     // The input must not reach a successor.
     const inputs = { subject: 'CN={label}', ...(kind === 'successor' && { extractable: true }) };
     const describe = (allowed: string) =>
-      fixture.describe(`inputs: ${JSON.stringify({ ...inputs, allow_lost: allowed })}\ndecisions: ${JSON.stringify(decisions)}`);
+      fixture.describe(
+        `inputs: ${JSON.stringify({ ...inputs, allow_lost: allowed })}\ndecisions: ${JSON.stringify(decisions)}`,
+      );
     const document = async (...args: readonly string[]): Promise<MigrationDocument> =>
       JSON.parse((await fixture.keyferry('migrate', '--json', ...args)).stdout);
 
@@ -154,7 +172,9 @@ test.each(everyNth(2, ROWS))(
     const blocked = first.stages.flatMap((stage) => stage.blocked).filter(({ reason }) => reason.includes('purpose'));
     for (const key of keys) {
       const before = await onToken(source.token, key);
-      const after = await (target === 'pkcs11' ? onToken(other.token, key) : (target === 'kms' ? inKms : inVault)(other, key));
+      const after = await (target === 'pkcs11'
+        ? onToken(other.token, key)
+        : (target === 'kms' ? inKms : inVault)(other, key));
       const seen = OPERATIONS.filter((name) => before.includes(name) !== after.includes(name))
         .map((name) => `${name} ${after.includes(name) ? 'more' : 'less'}`)
         .sort();
@@ -170,9 +190,23 @@ test('exportable keys with the defaults of the usual tools move between two toke
   const [source, target] = [newToken('source'), newToken('target')];
   const env = { ...process.env, ...source.env, GNUTLS_PIN: source.env.PIN };
   const fixture = new MigrationFixture(source.entry + target.entry, source.env);
-  const run = (program: string, ...args: readonly string[]) => execFileSync(program, args, { env, cwd: fixture.dir, stdio: 'pipe' });
-  const login = ['--module', SOFTHSM_MODULE, '--token-label', source.token, '--pin', source.env.PIN ?? '', '--extractable'];
-  const kinds = { aes: ['--keygen', 'AES:32'], hmac: ['--keygen', 'GENERIC:32'], rsa: ['--keypairgen', 'rsa:2048'], ec: ['--keypairgen', 'EC:prime256v1'] };
+  const run = (program: string, ...args: readonly string[]) =>
+    execFileSync(program, args, { env, cwd: fixture.dir, stdio: 'pipe' });
+  const login = [
+    '--module',
+    SOFTHSM_MODULE,
+    '--token-label',
+    source.token,
+    '--pin',
+    source.env.PIN ?? '',
+    '--extractable',
+  ];
+  const kinds = {
+    aes: ['--keygen', 'AES:32'],
+    hmac: ['--keygen', 'GENERIC:32'],
+    rsa: ['--keypairgen', 'rsa:2048'],
+    ec: ['--keypairgen', 'EC:prime256v1'],
+  };
   for (const [at, [label, [command = '', type = '']]] of Object.entries(kinds).entries())
     run('pkcs11-tool', ...login, command, '--key-type', type, '--label', label, '--id', `0${at + 1}`);
   const plan = await fixture.migrate(0);

@@ -71,7 +71,7 @@ const KEYS: readonly TokenKey[] = [
     values: { SUBJECT: NAME, SIGN_RECOVER: true },
     isPair: true,
   },
-  { label: 'readable', rows: ['sensitive'], values: { SENSITIVE: false } },
+  { label: 'readable', rows: ['sensitive'], values: { SENSITIVE: false }, keptOn: ON_TOKENS },
   { label: 'trusted', rows: ['trusted'], values: { PRIVATE: false, TRUSTED: true } },
   restricted('allowed-mechanisms', { ALLOWED_MECHANISMS: ulongBytes(CKM.AES_ECB) }),
   { ...restricted('always-authenticate', { ALWAYS_AUTHENTICATE: true }), isPair: true },
@@ -194,15 +194,14 @@ test.each(everyNth(4, TARGETS, 2))(
   },
 );
 
-test('a readable value stays readable with the inputs that the plan names', async () => {
-  const [source, target] = [await tokenWith(KEYS.filter(({ label }) => label === 'readable')), newToken('target')];
-  const fixture = new MigrationFixture(source.entry + target.entry + newToken('spare').entry, source.env);
-  const { code, stdout } = await fixture.keyferry('migrate', '--yes');
-  expect([code, stdout]).toEqual([3, expect.stringContaining('-i keep=sensitive -i extractable=true')]);
-  fixture.describe('inputs: { keep: sensitive }');
-  await fixture.migrate(3);
-  fixture.describe('escrow: spare\ninputs: { keep: sensitive, extractable: true }');
+test('a readable value stays readable, and the escrow copy of a hardened key stays exportable', async () => {
+  const keys = KEYS.filter(({ label }) => label === 'readable' || label === 'plain');
+  const [source, target, spare] = [await tokenWith(keys), newToken('target'), newToken('spare')];
+  const fixture = new MigrationFixture(source.entry + target.entry + spare.entry, source.env);
+  fixture.describe('escrow: spare\ndecisions: [{ keys: [plain], extractable: false }]');
   await fixture.migrate(0);
+  const exportOf = (token: string) => read(token, { LABEL: 'plain' }, ['extractable']);
+  expect([await exportOf(target.token), await exportOf(spare.token)]).toEqual([['extractable=00'], ['extractable=01']]);
   const value = (token: string) => read(token, { LABEL: 'readable' }, ['value']);
   expect(await value(source.token)).toEqual([expect.stringMatching(/=[0-9a-f]{64}$/)]);
   expect(await value(target.token)).toEqual(await value(source.token));
@@ -285,7 +284,7 @@ test('each attribute of the other objects arrives on a token, and a mark of trus
 
   const { stdout } = await fixture.keyferry('migrate', '--yes', '--allow-plaintext');
   expect(
-    stdout.match(/1 (certificate|public key) with trusted=true: .*allow_lost names trusted/g),
+    stdout.match(/1 (certificate|public key) .* can do less: trusted true -> false.*allow_lost names trusted/g),
     stdout,
   ).toHaveLength(2);
   for (const values of objects) {

@@ -102,6 +102,7 @@ const ACTIONS: Readonly<Record<string, ActionSpec>> = Object.fromEntries(
           like: required(key()),
           attributes,
           keep,
+          'keep-protection': optional({ kind: 'boolean' }),
           ...RESTRICTION_ARGUMENTS,
         }),
         outputs: { key: out('key') },

@@ -1,24 +1,40 @@
 import { expect, test } from 'vitest';
-import { keyDifference } from '../../../src/device/properties/differences.ts';
 import { finalSentences, notableDifferences, notableNotes } from '../../../src/plan/forecast/highlights.ts';
+import { differencesToSign } from '../../../src/records/plans/final-sentences.ts';
 import { aPlanHead, aPlanItem, aRecord } from '../../support/journal/report-journal.ts';
+
+const flipped = (attribute: string, from: boolean, reason: string) =>
+  ({
+    object: 'key',
+    attribute,
+    from: `${from}`,
+    to: `${!from}`,
+    effect: from ? 'can-do-less' : 'can-do-more',
+    reason,
+  }) as const;
 
 test('lost uses and locked copies are final, and no other difference gets lost', () => {
   const head = aPlanHead({
     inputs: {},
     summary: { total: 3, move: 3, skip: 0, block: 0, duplicate: 0 },
     differences: [
-      { ...keyDifference('extractable', true, 'account never exports the key'), count: 3 },
-      { ...keyDifference('wrap', true, 'The playbook sets it to false'), count: 1 },
-      { ...keyDifference('derive', true, 'The playbook sets it to false'), count: 1 },
-      { ...keyDifference('sign', false, 'The playbook sets it to true'), count: 2 },
+      { ...flipped('extractable', true, 'account never exports the key'), count: 3 },
+      { ...flipped('wrap', true, 'The playbook sets it to false'), count: 1 },
+      { ...flipped('derive', true, 'The playbook sets it to false'), count: 1 },
+      { ...flipped('sign', false, 'The playbook sets it to true'), count: 2 },
     ],
   });
   expect(finalSentences(head)).toEqual([
     'The copies of 3 keys can never be exported again.',
     'The copy of 1 key will not be able to wrap or derive. The playbook sets it to false.',
   ]);
-  expect(notableDifferences(head)).toEqual(['2 keys with sign=false: The playbook sets it to true.']);
+  const gain = '2 keys can do more: sign false -> true. The playbook sets it to true.';
+  expect(notableDifferences(head)).toEqual([
+    '3 keys can do less: extractable true -> false. account never exports the key.',
+    '1 key can do less: wrap, derive true -> false.',
+    gain,
+  ]);
+  expect(differencesToSign(head)).toEqual([gain]);
 });
 
 test('a routine note is left out, unless it carries a warning', () => {

@@ -106,10 +106,7 @@ function expiryNotes({ expiry, lost }: ExpiryRequest): readonly Finding[] {
 }
 
 /** A replica has the usage of its primary key, about which the first import has asked. */
-function firstImportFindings(
-  args: ImportArguments,
-  key: Partial<KeyMetadata> | undefined,
-): readonly Finding[] {
+function firstImportFindings(args: ImportArguments, key: Partial<KeyMetadata> | undefined): readonly Finding[] {
   const { like } = args;
   if (like === undefined || key === undefined || isReplica({ KeyId: '', ...key })) return [];
   return gainFindings(useDifferences(like, 'copy', { spec: key.KeySpec, usage: key.KeyUsage }), args['allow-lost']);

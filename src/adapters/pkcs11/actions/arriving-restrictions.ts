@@ -6,8 +6,8 @@
 
 import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
-import { requestedAttributes } from '../../../device/kit/kept-protection.ts';
 import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
+import { requestedAttributes } from '../../../device/properties/kept-protection.ts';
 import { isReadable, type KeyClass, type KeyRef, usesIn } from '../../../primitives/keys/key-record.ts';
 import { listedMechanisms, mechanismsLike, mustRefuseRawRsa } from '../../../primitives/keys/operation-limits.ts';
 import {

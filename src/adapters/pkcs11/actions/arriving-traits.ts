@@ -5,7 +5,6 @@
 
 import type { Finding, Mark } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
-import { keptSource, type Protecting, requestedAttributes } from '../../../device/kit/kept-protection.ts';
 import { allowedLosses } from '../../../device/kit/lost-restrictions.ts';
 import {
   type Difference,
@@ -14,6 +13,7 @@ import {
   unavoidableDifferences,
   whyNeverCopied,
 } from '../../../device/properties/differences.ts';
+import { keptSource, type Protecting, requestedAttributes } from '../../../device/properties/kept-protection.ts';
 import {
   isReadable,
   type KeyAttributes,
@@ -118,6 +118,8 @@ function recoveryDifferences(token: Token, args: Arrival, { type, traits = {} }:
   return [traitDifference('key', traits, 'sign-recover', 'The copy makes no raw signatures with recovery', effect)];
 }
 
+const LOCKED_BY_STEP = 'The step locks its copy, unless it has keep-protection: true';
+
 /** Says which attributes of the key in `like` will differ on its copy. Throws CryptokiError. */
 export async function keyDifferences(token: Token, args: Arrival): Promise<readonly Difference[]> {
   const record = args.like?.record;
@@ -125,7 +127,9 @@ export async function keyDifferences(token: Token, args: Arrival): Promise<reado
   const { class: keyClass, type, algorithm } = record;
   const asked = Object.assign(usageOf(record.attributes), await protectionOn(token, args));
   const attributes = performedOn(token, { class: keyClass, type, algorithm, attributes: asked });
-  const [requested, reasons] = [requestedAttributes(args), limitedUses(token, record)];
+  const requested = requestedAttributes(args);
+  const extractable = requested?.extractable === undefined ? LOCKED_BY_STEP : undefined;
+  const reasons = Object.assign({ extractable }, limitedUses(token, record));
   return [
     ...plannedDifferences(record, { kind: 'copy', device: token.name, attributes, requested, reasons }),
     ...recoveryDifferences(token, args, record),

@@ -9,7 +9,7 @@ import { inParallel } from '../../../device/in-parallel.ts';
 import { blockKind, done } from '../../../device/kit/action.ts';
 import { artifact, attributes, id, key, mechanismOrFallback } from '../../../device/kit/arguments.ts';
 import { UNWRAP_KEY } from '../../../device/kit/create-object.ts';
-import { keepProtection } from '../../../device/kit/kept-protection.ts';
+import { keepProtection } from '../../../device/properties/kept-protection.ts';
 import { losesHmacType } from '../../../primitives/keys/allowed-losses.ts';
 import {
   inWords,

@@ -4,7 +4,7 @@
  */
 
 import { REFUSED_KIND, RefusedArgument } from '../../../device/kit/action.ts';
-import { requestedAttributes } from '../../../device/kit/kept-protection.ts';
+import { requestedAttributes } from '../../../device/properties/kept-protection.ts';
 import { type KeyRef, keyAttributes, labelHex } from '../../../primitives/keys/key-record.ts';
 import { CURVE_PARAMETERS } from '../../../primitives/keys/key-types.ts';
 import type { WrappedKey } from '../../../primitives/keys/wrapped-key.ts';

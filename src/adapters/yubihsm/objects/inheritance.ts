@@ -4,10 +4,15 @@
  */
 import type { ActionCall, Finding } from '../../../device/adapter.ts';
 import { block } from '../../../device/kit/action.ts';
-import { type Protecting, requestedAttributes } from '../../../device/kit/kept-protection.ts';
-import { allowedLosses, foreignDifferences, lossFindings, restrictionDifferences } from '../../../device/kit/lost-restrictions.ts';
+import {
+  allowedLosses,
+  foreignDifferences,
+  lossFindings,
+  restrictionDifferences,
+} from '../../../device/kit/lost-restrictions.ts';
 import type { NewKeyKind } from '../../../device/properties/compare-keys.ts';
 import { type Difference, plannedDifferences } from '../../../device/properties/differences.ts';
+import { type Protecting, requestedAttributes } from '../../../device/properties/kept-protection.ts';
 import { type KeyRef, usageOf } from '../../../primitives/keys/key-record.ts';
 import {
   isAbility,

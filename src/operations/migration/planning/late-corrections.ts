@@ -1,7 +1,7 @@
 /** Names the edits of a migration that have come too late, because `migrate` never changes a key that has arrived. */
 
-import { isOfHsm } from '../../../device/kit/kept-protection.ts';
 import { applicationName } from '../../../device/names/application-name.ts';
+import { isOfHsm } from '../../../device/properties/kept-protection.ts';
 import { replacingStageOf } from '../../../playbook/stages.ts';
 import { keys as counted } from '../../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../../primitives/encoding/wording.ts';

@@ -134,7 +134,10 @@ test.each([CKR.MECHANISM_INVALID, CKR.FUNCTION_FAILED])(
           mechanism.type === CKM.DES3_ECB ? refuse(code) : real.encrypt(session, mechanism, ...more),
       }),
     });
-    expect(await arrival(device, { type: 'des3', attributes: { encrypt: true } })).toEqual(only('note', 'FIPS'));
+    const like = planned({ type: 'des3', attributes: { encrypt: true } });
+    expect(await device.differences?.('unwrap-key', [{ ...NOT_YET, like }])).toMatchObject([
+      [{ attribute: 'encrypt', effect: 'can-do-less', reason: expect.stringContaining('FIPS') }],
+    ]);
     const { device: source } = await openStubbed();
     const key = await makeKey(source, { type: 'des3', bits: 192 });
     const route = await makeRoute(source, device);
@@ -438,3 +441,12 @@ test('an Ed25519 key is refused with its reason', async () => {
   const key = { class: 'private', type: 'other', algorithm: 'ed25519', curve: 'Ed25519' } as const;
   expect(await arrival((await openCluster()).device, key)).toEqual(refusedKind('only in a form of its vendor'));
 });
+
+test.each(['start-date', 'end-date', 'copyable'] as const)(
+  'the first plan asks about the restriction %s',
+  async (name) => {
+    const { device } = await openCluster();
+    const restrictions = { [name]: name === 'copyable' ? 'false' : '2040-12-31' };
+    expect(await arrival(device, { restrictions })).toMatchObject([{ level: 'block', values: [name] }]);
+  },
+);

@@ -80,7 +80,9 @@ describe('a key that arrives with restrictions', () => {
 
     const allowed = await arrive({ personality, more: { 'allow-lost': 'allowed-mechanisms' } });
     expect(blocks(allowed.before)).toBe('');
-    expect(allowed.before).toContainEqual({ level: 'note', reason: expect.stringContaining('allowed-mechanisms') });
+    expect(allowed.before).toMatchObject([
+      { level: 'note', differences: [{ attribute: 'allowed-mechanisms', effect: 'can-do-more' }] },
+    ]);
     const { outputs, violations } = await allowed.perform();
     expect(violations).toEqual([]);
     const { 'allowed-mechanisms': _lost, ...others } = ALL;
@@ -154,6 +156,7 @@ describe('a key that arrives with restrictions', () => {
     expect(deletable.before).toContainEqual({
       level: 'note',
       reason: 'arrives without the restriction destroyable, as allow-lost permits',
+      differences: [expect.objectContaining({ attribute: 'destroyable', from: 'set', to: 'none' })],
     });
     const copy = (await deletable.perform()).outputs.key as KeyRef;
     await deletable.device.perform({ action: 'delete-key', args: { key: copy } });

@@ -3,11 +3,12 @@ import { foreignDifferences, gainFindings } from '../../../../src/device/kit/los
 import { compareKeys, consentTo } from '../../../../src/device/properties/compare-keys.ts';
 import { expectedOf, weaknessOf } from '../../../../src/gate/copy/weakness.ts';
 import { DifferenceCounter } from '../../../../src/plan/forecast/differences.ts';
-import { differenceSentences } from '../../../../src/records/plans/difference-sentences.ts';
 import type { KeyRecord } from '../../../../src/primitives/keys/key-record.ts';
 import { traitsFrom, traitsText } from '../../../../src/primitives/keys/traits.ts';
+import { differenceSentences } from '../../../../src/records/plans/difference-sentences.ts';
 
-const aKey = (more: Partial<KeyRecord>) => ({ locator: {}, class: 'secret', type: 'aes', attributes: {}, ...more }) as KeyRecord;
+const aKey = (more: Partial<KeyRecord>) =>
+  ({ locator: {}, class: 'secret', type: 'aes', attributes: {}, ...more }) as KeyRecord;
 
 const RSA = { class: 'private', type: 'rsa' } as const;
 const EC = { class: 'private', type: 'ec' } as const;
@@ -16,7 +17,7 @@ const OPEN = { extractable: true, sensitive: false };
 const has = (attributes: KeyRecord['attributes']) => ({ attributes });
 const limited = (restrictions: KeyRecord['restrictions']) => ({ attributes: {}, restrictions });
 
-// Each row has the old key, the new key, and the difference with its word for a copy and, if it differs, for a successor.
+// Each row has both keys, and the difference with its word for a copy. That for a successor follows if it differs.
 test.each([
   ['a lost use', has({ wrap: true }), has({ wrap: false }), 'wrap can-do-less wrap'],
   ['a use that the new device does not report', has({ wrap: true }), has({}), 'wrap can-do-less wrap'],
@@ -24,15 +25,46 @@ test.each([
   ['a use that nobody knows of the old key', has({}), has({ decrypt: true }), ''],
   ['an EC key that loses decrypt', { ...EC, ...has({ decrypt: true }) }, has({}), 'decrypt none null'],
   ['an RSA key that loses derive', { ...RSA, ...has({ derive: true }) }, has({}), 'derive none null'],
-  ['an EC key that gains derive', { ...EC, ...has({ derive: false }) }, has({ derive: true }), 'derive can-do-more purpose'],
-  ['an HMAC key that gains encrypt', { ...HMAC, ...has({ encrypt: false }) }, has({ encrypt: true }), 'encrypt none null'],
-  ['a signing HMAC key that gains verify', { ...HMAC, ...has({ sign: true, verify: false }) }, has({ sign: true, verify: true }), 'verify none null'],
-  ['a verifying HMAC key that gains sign', { ...HMAC, ...has({ sign: false, verify: true }) }, has({ sign: true, verify: true }), 'sign can-do-more purpose'],
-  ['a locked key', has({ extractable: true }), has({ extractable: false }), 'extractable can-do-less null', 'extractable none null'],
+  [
+    'an EC key that gains derive',
+    { ...EC, ...has({ derive: false }) },
+    has({ derive: true }),
+    'derive can-do-more purpose',
+  ],
+  [
+    'an HMAC key that gains encrypt',
+    { ...HMAC, ...has({ encrypt: false }) },
+    has({ encrypt: true }),
+    'encrypt none null',
+  ],
+  [
+    'a signing HMAC key that gains verify',
+    { ...HMAC, ...has({ sign: true, verify: false }) },
+    has({ sign: true, verify: true }),
+    'verify none null',
+  ],
+  [
+    'a verifying HMAC key that gains sign',
+    { ...HMAC, ...has({ sign: false, verify: true }) },
+    has({ sign: true, verify: true }),
+    'sign can-do-more purpose',
+  ],
+  [
+    'a locked key',
+    has({ extractable: true }),
+    has({ extractable: false }),
+    'extractable can-do-less null',
+    'extractable none null',
+  ],
   ['an unlocked key', has({ extractable: false }), has({ extractable: true }), 'extractable can-do-more purpose'],
   ['a hidden value', has(OPEN), has({ ...OPEN, sensitive: true }), 'sensitive can-do-less null', 'sensitive none null'],
   ['a shown value', has({ ...OPEN, sensitive: true }), has(OPEN), 'sensitive can-do-more purpose'],
-  ['a locked key that is not sensitive', has({ sensitive: true }), has({ sensitive: false, extractable: false }), 'sensitive none null'],
+  [
+    'a locked key that is not sensitive',
+    has({ sensitive: true }),
+    has({ sensitive: false, extractable: false }),
+    'sensitive none null',
+  ],
   ['a needed login', has({ private: false }), has({ private: true }), 'private none null'],
   ['a dropped login', has({ private: true }), has({ private: false }), 'private can-do-more purpose'],
   ['a lost restriction', limited({ 'end-date': '2030-01-01' }), limited({}), 'end-date can-do-more end-date'],
@@ -44,7 +76,9 @@ test.each([
   ['domains of a key from another kind of device', limited({}), limited({ domains: '1' }), ''],
 ] as const)('%s', (_name, old, next, ofCopy, ofSuccessor: string = ofCopy) => {
   const compared = (kind: 'copy' | 'successor') =>
-    compareKeys(aKey(old), next, kind).map((each) => `${each.attribute} ${each.effect} ${consentTo(each)}`).join();
+    compareKeys(aKey(old), next, kind)
+      .map((each) => `${each.attribute} ${each.effect} ${consentTo(each)}`)
+      .join();
   expect([compared('copy'), compared('successor')]).toEqual([ofCopy, ofSuccessor]);
 });
 
@@ -59,14 +93,32 @@ test.each([
   const findings = gainFindings(foreignDifferences(old, { device: 'new', attributes, requested }), allowed);
   const weakness = weaknessOf({ attributes }, expectedOf(old, ['encrypt'], 'copy'), consent);
   expect([findings.flatMap(({ values }) => values), weakness?.cause]).toEqual(
-    isAsked ? [['purpose'], { code: 'lacks-input', question: 'lost-restrictions', values: ['purpose'] }] : [[], undefined],
+    isAsked
+      ? [['purpose'], { code: 'lacks-input', question: 'lost-restrictions', values: ['purpose'] }]
+      : [[], undefined],
   );
 });
 
 test.each([
   ['a copy is locked and sensitive', 'copy', OPEN, ['encrypt'], { extractable: false, sensitive: true }, [], null],
-  ['an input has made a successor exportable', 'successor', { extractable: false }, ['encrypt'], { extractable: true }, ['extractable'], null],
-  ['nobody has asked for an exportable successor', 'successor', { extractable: false }, ['encrypt'], { extractable: true }, [], 'lost-restriction'],
+  [
+    'an input has made a successor exportable',
+    'successor',
+    { extractable: false },
+    ['encrypt'],
+    { extractable: true },
+    ['extractable'],
+    null,
+  ],
+  [
+    'nobody has asked for an exportable successor',
+    'successor',
+    { extractable: false },
+    ['encrypt'],
+    { extractable: true },
+    [],
+    'lost-restriction',
+  ],
   ['a retirement has switched the use off', 'copy', { encrypt: false }, ['encrypt'], {}, [], null],
   ['nothing shows which uses the old key had', 'copy', { encrypt: false }, [], {}, [], null],
 ] as const)('the finding of the gate if %s', (_name, kind, old, uses, next, differs, finding) => {
@@ -77,7 +129,11 @@ test.each([
 test('the diff has one sentence for each group of keys, with the gains first', () => {
   const counter = new DifferenceCounter();
   const plain = aKey({ label: 'plain', attributes: { decrypt: true, extractable: true, local: true } });
-  const open = aKey({ label: 'open', attributes: { decrypt: false, private: false, extractable: true }, traits: { subject: '3000' } });
+  const open = aKey({
+    label: 'open',
+    attributes: { decrypt: false, private: false, extractable: true },
+    traits: { subject: '3000' },
+  });
   const copy = { device: 'account', attributes: { decrypt: true, extractable: false } };
   for (const key of [plain, plain, open]) counter.add(foreignDifferences(key, copy), key.label);
   expect(differenceSentences(counter.counted)).toEqual([
@@ -99,7 +155,14 @@ test('the diff of a plan from an earlier release has only losses', () => {
 
 test('the certificate of an issuer counts once, however many keys take it along', () => {
   const counter = new DifferenceCounter();
-  const mark = { object: 'certificate', attribute: 'trusted', from: 'true', to: 'false', effect: 'can-do-less', reason: 'Why' } as const;
+  const mark = {
+    object: 'certificate',
+    attribute: 'trusted',
+    from: 'true',
+    to: 'false',
+    effect: 'can-do-less',
+    reason: 'Why',
+  } as const;
   for (const shared of ['root', 'root', 'other']) counter.add([{ ...mark, shared }], 'web');
   expect(counter.counted).toMatchObject([{ ...mark, count: 2 }]);
 });

@@ -102,7 +102,7 @@ describe('the commands of a runbook', () => {
     const kek = '--filter attr.class=secret-key attr.label=transit_kek attr.id=0x6b662d64316365353730302d6b656b';
     expect(commands.filter((command) => /^key unwrap .*key0/.test(command))).toEqual([
       `key unwrap aes-zero-pad ${kek} --data-path kf-d1ce5700-key0-wrapped.wrapped --key-type-class aes ` +
-        '--label payments-1 --attributes id=0x0badc0de encrypt=true decrypt=true sign=false verify=false extractable=false',
+        '--label payments-1 --attributes id=0x0badc0de encrypt=true decrypt=true sign=false verify=false',
     ]);
     const classic = commandsOf(await written({ playbook: 'classic-to-cloudhsm', records }));
     expect(classic.filter((command) => /^key unwrap .*key0/.test(command))).toEqual([
@@ -134,10 +134,10 @@ describe('the commands of a runbook', () => {
     const records = [aRecord('payments-1', { id: Buffer.from('id-1').toString('hex') })];
     const clusters = await written({ playbook: 'cluster-to-cluster', records }, WITH_KEY_MGMT_UTIL);
     const arrival = commandsOf(clusters).filter((command) => /^unWrapKey.*key0/.test(command));
-    expect(arrival).toEqual([expect.stringMatching(/-m 6 -nex$/)]);
+    expect(arrival).toEqual([expect.stringMatching(/-m 6$/)]);
     const classic = await written({ playbook: 'classic-to-cloudhsm', records }, WITH_KEY_MGMT_UTIL);
     const typed = commandsOf(classic).filter((command) => /^unWrapKey.*key0/.test(command));
-    expect(typed).toEqual([expect.stringMatching(/-m 8 -t 2 -noheader -l payments-1 -id id-1 -kc 4 -kt 31 -nex$/)]);
+    expect(typed).toEqual([expect.stringMatching(/-m 8 -t 2 -noheader -l payments-1 -id id-1 -kc 4 -kt 31$/)]);
   });
 
   test('key_mgmt_util: wrap copies with their own names without a header', async () => {
@@ -183,13 +183,13 @@ describe('the commands of a runbook', () => {
     expect(scriptsOf(runbook)).toContain('login --username <officer> --role admin\n<password of the officer>');
   });
 
-  test('let a key leave again if the playbook allows it', async () => {
+  test('lock a copy if the input asks for that', async () => {
     const records = [aRecord('payments-1')];
     const runbook = await written(
-      { playbook: 'cluster-to-cluster', records, inputs: { extractable: true } },
+      { playbook: 'cluster-to-cluster', records, inputs: { extractable: 'false' } },
       WITH_KEY_MGMT_UTIL,
     );
-    expect(commandsOf(runbook).find((command) => /^unWrapKey.*key0/.test(command))).toMatch(/-m 6$/);
+    expect(commandsOf(runbook).find((command) => /^unWrapKey.*key0/.test(command))).toMatch(/-m 6 -nex$/);
   });
 
   test('what the tool cannot do stands there in words', async () => {
