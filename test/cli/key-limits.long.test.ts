@@ -65,8 +65,19 @@ test('a token without a list of mechanisms needs consent only for raw RSA', asyn
   const cbc = { id: 3, label: 'cbc', algorithm: 'aes256', can: ['encrypt-cbc', 'decrypt-cbc', EXPORTABLE] } as const;
   await asAdministrator(fixture, (client) => client.create('generate-symmetric-key', cbc));
   fixture.describe(`inputs: { ${INPUTS} }`);
-  expect((await fixture.keyferry('migrate', '--yes')).stdout).toContain('allow-lost: "allowed-mechanisms"');
+  const { stdout } = await fixture.keyferry('migrate', '--yes');
+  expect(stdout).toContain('allow-lost: "allowed-mechanisms"');
+  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('(cbc) can do more: encrypt-ecb, decrypt-ecb false -> true');
   expect(await fixture.labels('target')).toEqual(['cbc']);
   fixture.describe(`inputs: { ${INPUTS}, allow_lost: allowed-mechanisms }`);
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
+});
+
+test('the plan shows a further padding in AWS KMS, and asks nothing', async () => {
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'kms'));
+  await putRsa(fixture, 1, 'signer', ['sign-pss', EXPORTABLE]);
+  fixture.describe('');
+  const { code, stdout } = await fixture.keyferry('migrate', '--dry-run');
+  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('(signer) can do more: sign-pkcs false -> true');
+  expect([code, stdout.includes('allow-lost')]).toEqual([0, false]);
 });

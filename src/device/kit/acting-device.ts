@@ -20,7 +20,13 @@ import { inParallel } from '../in-parallel.ts';
 import type { Difference } from '../properties/differences.ts';
 import { type Action, type ActionTable, type Arguments, blocksOnError, type Source } from './action.ts';
 import { checkedArguments, type Purpose } from './check-arguments.ts';
-import { differencesWithout, type KeepingDevice, lossesWithout, lostAbilities } from './lost-restrictions.ts';
+import {
+  differencesWithout,
+  type KeepingDevice,
+  lossesWithout,
+  lostAbilities,
+  servicePaddings,
+} from './lost-restrictions.ts';
 
 /** The part of a connection that ActingDevice needs. */
 export interface ActingConnection extends KeepingDevice {
@@ -97,7 +103,11 @@ export class ActingDevice<Connection extends ActingConnection>
       const own =
         (await action.differences?.(connection, args)) ??
         (connection.keepsRestrictions === true ? [] : differencesWithout(action.spec, args, connection.name));
-      return [...own, ...lostAbilities(action.spec, args, connection)];
+      return [
+        ...own,
+        ...lostAbilities(action.spec, args, connection),
+        ...servicePaddings(action.spec, args, connection, own),
+      ];
     });
   }
 

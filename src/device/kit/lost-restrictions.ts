@@ -27,6 +27,7 @@ import {
   type PlannedKey,
   PROTECTED_ELSEWHERE,
   plannedDifferences,
+  plannedOperations,
 } from '../properties/differences.ts';
 import { type Arguments, block, note } from './action.ts';
 
@@ -164,6 +165,27 @@ const ARRIVALS: readonly unknown[] = ['copy', 'service-copy', 'package', 'succes
 export function lostAbilities(spec: ActionSpec, args: Arguments, device: KeepingDevice): readonly Difference[] {
   const lost = ARRIVALS.includes(spec.establishes) ? unkept(spec, args, device) : {};
   return restrictionDifferences(withoutRestrictions(lost, isBlocking), {}, device.name ?? 'the device');
+}
+
+/** Announces the further paddings of a new key in a service. `known` has the uses that the new key will lack. */
+export function servicePaddings(
+  spec: ActionSpec,
+  args: Arguments,
+  { name = 'the device', keepsRestrictions, keptRestrictions = [] }: KeepingDevice,
+  known: readonly Difference[],
+): readonly Difference[] {
+  const like = args[arrivalOf(spec)?.like ?? 'like'];
+  const old = isKeyRef(like) ? like.record : undefined;
+  const isService = keepsRestrictions !== true && !keptRestrictions.includes('capabilities');
+  // Some clouds fix the padding at the import, and the note about a package says so.
+  const isArrival = ARRIVALS.includes(spec.establishes) && spec.establishes !== 'package';
+  if (old?.restrictions === undefined || !isService || !isArrival) return [];
+  const lost = known.filter(({ to }) => to === 'false').map(({ attribute }) => [attribute, false]);
+  return plannedOperations(
+    old,
+    { attributes: { ...old.attributes, ...Object.fromEntries(lost) }, isOnToken: false },
+    name,
+  );
 }
 
 type ForeignCopy = Omit<PlannedKey, 'kind'>;

@@ -3,7 +3,14 @@
  * predicts, and the gate gives it the key that it has read.
  */
 import { impossibleUses } from '../../primitives/keys/idle-uses.ts';
-import { isReadable, type KeyRecord, USAGE_ATTRIBUTES, type Usage } from '../../primitives/keys/key-record.ts';
+import { isReadable, type KeyRecord, USAGE_ATTRIBUTES, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
+import {
+  allowsRawRsa,
+  gainedOperations,
+  isOperation,
+  listedMechanisms,
+  mustRefuseRawRsa,
+} from '../../primitives/keys/operation-limits.ts';
 import {
   HIDDEN,
   isAbility,
@@ -28,15 +35,20 @@ export interface KeyDifference {
 export type NewKeyKind = 'copy' | 'successor';
 
 /** The uses are those that the device performs, whatever the attributes of the key say. */
-export type NewProperties = Pick<KeyRecord, 'attributes' | 'restrictions'>;
+export interface NewProperties extends Pick<KeyRecord, 'attributes' | 'restrictions'> {
+  /** Whether the key is on a PKCS#11 token. Absent: its paddings and modes are not compared. */
+  readonly isOnToken?: boolean | undefined;
+}
 
 /** A use that is absent from the attributes is unknown, so the new key neither needs nor gains it. */
-export type OldProperties = NewProperties & Pick<KeyRecord, 'class' | 'type' | 'algorithm' | 'rights'>;
+export type OldProperties = NewProperties & Pick<KeyRecord, 'class' | 'type' | 'algorithm'>;
 
 export const compareKeys = (old: OldProperties, next: NewProperties, kind: NewKeyKind): readonly KeyDifference[] => [
   ...useDifferences(old, next),
   ...protectionDifferences(old, next, kind),
   ...restrictionDifferences(old, next),
+  ...rawRsaDifferences(old, next),
+  ...operationDifferences(old, next),
 ];
 
 const flipped = (attribute: string, from: boolean, effect: DifferenceEffect): KeyDifference => ({
@@ -109,12 +121,29 @@ function restrictionDifferences(old: OldProperties, next: NewProperties): readon
   const added = lackedBy(before, after).filter((name) => after[name] !== HIDDEN && !lacked.includes(name));
   // A token expresses the finer rights of another kind of device as allowed mechanisms.
   const isTranslated = (name: RestrictionName): boolean =>
-    name === 'allowed-mechanisms' && (old.rights !== undefined || before['oaep-only'] !== undefined);
+    name === 'allowed-mechanisms' && (before.capabilities !== undefined || before['oaep-only'] !== undefined);
   return [
     ...lacked.map((name) => differs(name, isAbility(name) ? 'can-do-less' : 'can-do-more')),
     ...added.filter((name) => ruleOf(name).isLocal).map((name) => differs(name, 'can-do-more')),
     ...added.filter((name) => LIMITS.includes(name) && !isTranslated(name)).map((name) => differs(name, 'can-do-less')),
   ];
+}
+
+function rawRsaDifferences(old: OldProperties, { isOnToken, restrictions }: NewProperties): readonly KeyDifference[] {
+  if (isOnToken !== true || !mustRefuseRawRsa(old) || !allowsRawRsa(restrictions)) return [];
+  const to = valueWord(restrictions?.['allowed-mechanisms']);
+  return [{ attribute: 'allowed-mechanisms', from: 'set', to: to === 'set' ? 'other' : to, effect: 'can-do-more' }];
+}
+
+/** Returns the further paddings and modes of a new key, such as `sign-pkcs`. They need no consent. */
+export function operationDifferences(old: OldProperties, next: NewProperties): readonly KeyDifference[] {
+  const { isOnToken, attributes, restrictions } = next;
+  // Two lists of capabilities are compared as they are. A key service chooses the mode of an AES key itself.
+  if (isOnToken === undefined || restrictions?.capabilities !== undefined) return [];
+  if (!isOnToken && old.type !== 'rsa') return [];
+  const gained = gainedOperations(old, usesIn(attributes), listedMechanisms(restrictions));
+  // The restriction `oaep-only` stands for this padding.
+  return gained.filter((name) => name !== 'decrypt-pkcs').map((name) => flipped(name, false, 'can-do-more'));
 }
 
 export const isUse = (attribute: string): attribute is Usage => USAGE_ATTRIBUTES.some((use) => use === attribute);
@@ -127,7 +156,7 @@ export const GAIN_CONSENT = 'purpose';
 
 /** Returns the word in `allow_lost` that accepts the difference, or null if the difference needs no consent. */
 export function consentTo({ attribute, effect }: Pick<KeyDifference, 'attribute' | 'effect'>): string | null {
-  if (effect === 'none') return null;
+  if (effect === 'none' || isOperation(attribute)) return null;
   if (isRestriction(attribute)) return attribute;
   if (effect === 'can-do-more') return GAIN_CONSENT;
   // A copy that is locked or sensitive cannot be repaired, so keeping its old key would help nobody.

@@ -11,6 +11,7 @@ import {
   type NewKeyKind,
   type NewProperties,
   type OldProperties,
+  operationDifferences,
 } from './compare-keys.ts';
 
 export interface Difference extends KeyDifference {
@@ -55,6 +56,12 @@ export function plannedDifferences(old: OldProperties, planned: PlannedKey): rea
       isOfUsage && { usage },
     );
   });
+}
+
+/** Shows the paddings and modes that the old key refuses, and that the device cannot withhold from the new key. */
+export function plannedOperations(old: OldProperties, next: NewProperties, device: string): readonly Difference[] {
+  const reason = `${device} cannot withhold this ${old.type === 'rsa' ? 'padding' : 'mode'}`;
+  return operationDifferences(old, next).map((each) => ({ object: 'key', reason, ...each }));
 }
 
 const PROTECTED: Readonly<Record<string, string>> = {

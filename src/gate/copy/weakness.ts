@@ -11,6 +11,7 @@ import {
   isUse,
   type KeyDifference,
   type NewKeyKind,
+  type NewProperties,
   type OldProperties,
 } from '../../device/properties/compare-keys.ts';
 import { usersIn } from '../../primitives/keys/allowed-losses.ts';
@@ -20,12 +21,13 @@ import { isAbility, ruleOf } from '../../primitives/keys/restrictions.ts';
 import type { KeyCause } from '../../records/plans/causes.ts';
 import { type CopyState, valueIn } from './description.ts';
 
-export type KeyState = Pick<KeyRecord, 'attributes' | 'restrictions' | 'unusableState'>;
+export type KeyState = NewProperties & Pick<KeyRecord, 'unusableState'>;
 
 /** A use or a restriction that nobody knows counts as lost. */
 export async function stateOf(copy: CopyState): Promise<KeyState> {
   const { attributes = {}, unusableState } = valueIn(await copy.uses()) ?? {};
-  return { attributes, unusableState, restrictions: valueIn(await copy.restrictions()) ?? {} };
+  const isOnToken = valueIn(await copy.hasChosenUses());
+  return { attributes, unusableState, isOnToken, restrictions: valueIn(await copy.restrictions()) ?? {} };
 }
 
 /**
@@ -55,14 +57,14 @@ export interface Expected {
  * known use may have been retired with a state directory that is lost, so nothing shows which uses it refused.
  */
 export function expectedOf(record: KeyRecord, uses: readonly Usage[], kind: NewKeyKind): Expected {
-  const { class: keyClass, type, algorithm, rights } = record;
+  const { class: keyClass, type, algorithm } = record;
   const attributes = { ...record.attributes };
   for (const use of USAGE_ATTRIBUTES) {
     if (uses.includes(use)) attributes[use] = true;
     else if (uses.length === 0) delete attributes[use];
   }
   const restrictions = kind === 'copy' ? record.restrictions : ofSuccessor(record);
-  return { old: { class: keyClass, type, algorithm, rights, attributes, restrictions }, kind };
+  return { old: { class: keyClass, type, algorithm, attributes, restrictions }, kind };
 }
 
 /** Asks only that the new key has these uses. */

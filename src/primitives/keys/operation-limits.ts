@@ -38,12 +38,24 @@ function allowedOperations({ type, restrictions }: Limited): readonly Operation[
   return OPERATIONS.filter((each) => each.type === type && capabilities.includes(each.capability));
 }
 
-/** Returns the other paddings or modes of the uses that the key has, by the names of their capabilities. */
-export function withheldOperations(key: Limited): readonly string[] {
+function withheld(key: Limited): readonly Operation[] {
   const allowed = allowedOperations(key);
   const siblings = OPERATIONS.filter(({ type, use }) => allowed.some((own) => own.type === type && own.use === use));
-  return siblings.filter((each) => !allowed.includes(each)).map(({ capability }) => capability);
+  return siblings.filter((each) => !allowed.includes(each));
 }
+
+/** Returns the other paddings or modes of the uses that the key has, by the names of their capabilities. */
+export const withheldOperations = (key: Limited): readonly string[] =>
+  withheld(key).map(({ capability }) => capability);
+
+/** Returns those withheld operations that a new key with these uses performs. `list` is absent if it has none. */
+export function gainedOperations(key: Limited, uses: readonly Usage[], list?: readonly number[]): readonly string[] {
+  return withheld(key)
+    .filter(({ use, mechanisms }) => uses.includes(use) && mechanisms.some((each) => list?.includes(each) ?? true))
+    .map(({ capability }) => capability);
+}
+
+export const isOperation = (name: string): boolean => OPERATIONS.some(({ capability }) => capability === name);
 
 /** Returns undefined if the key has no list, or if its device does not show the list. */
 export function listedMechanisms(restrictions: Restrictions | undefined): readonly number[] | undefined {

@@ -5,8 +5,9 @@
  */
 
 import type { Finding, Mark, Violation } from '../../../device/adapter.ts';
-import { block } from '../../../device/kit/action.ts';
+import { block, note } from '../../../device/kit/action.ts';
 import { allowedLosses, allowing, allowLost, lossFindings } from '../../../device/kit/lost-restrictions.ts';
+import { plannedOperations } from '../../../device/properties/differences.ts';
 import { requestedAttributes } from '../../../device/properties/kept-protection.ts';
 import { isReadable, type KeyClass, type KeyRef, usesIn } from '../../../primitives/keys/key-record.ts';
 import { listedMechanisms, mechanismsLike, mustRefuseRawRsa } from '../../../primitives/keys/operation-limits.ts';
@@ -164,7 +165,15 @@ export async function restrictionFindings(
       args['keep-protection'] === undefined ? KEEP_READABLE : '',
     ),
     ...(isUndeletable ? [block(undeletable(args['allow-lost']))] : []),
+    ...operationFindings(token, args, lost.includes('allowed-mechanisms') ? {} : restrictions),
   ];
+}
+
+function operationFindings(token: Token, { like }: RestrictedArrival, restrictions: Restrictions): readonly Finding[] {
+  const old = like?.record;
+  if (old?.restrictions?.capabilities === undefined) return [];
+  const differences = plannedOperations(old, { attributes: old.attributes, restrictions, isOnToken: true }, token.name);
+  return differences.length === 0 ? [] : [{ ...note(''), differences }];
 }
 
 /**
