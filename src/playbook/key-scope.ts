@@ -41,7 +41,8 @@ const FIELDS: Readonly<Record<string, Field>> = {
   label: ({ label }) => label,
   new_label: newLabelOf,
   plain_label: (record, newName) => plainLabel(newLabelOf(record, newName)),
-  plain_name: (record, newName) => plainLabel(newLabelOf(record, newName) || record.id || 'unnamed'),
+  plain_name: (record, newName) =>
+    plainLabel(newLabelOf(record, newName) || record.certificateLabel || record.id || 'unnamed'),
   file_name: (record, newName) => fileNameOf(record, newName),
   file_name_with_id: (record, newName) => fileNameOf(record, newName, newName?.id ?? record.id),
   id: ({ id }) => id,

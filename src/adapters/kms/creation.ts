@@ -5,7 +5,7 @@ import { isLater } from '../../device/kit/check-arguments.ts';
 import { partitionOf } from '../../primitives/encoding/aws-partitions.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { KMS_HASHES } from '../../primitives/keys/hmac-hash.ts';
-import { labelText } from '../../primitives/keys/key-record.ts';
+import { labelText, serviceLabel } from '../../primitives/keys/key-record.ts';
 import { ANYTHING, type LastingArgsOf, object, optional } from '../../primitives/schema/shape.ts';
 import { aliasShape, arnsOf, likeField, text, textMapOf, textOr } from './actions/arguments.ts';
 import type { KmsConnection } from './connection.ts';
@@ -226,7 +226,7 @@ function read(kms: KmsConnection, args: CreationArguments): Reading {
   };
   const spec = collect(specOf(args, kms.region));
   const usage = spec === null ? null : collect(usageOf(args, spec));
-  const description = args.description ?? args.label ?? labelText(like?.locator.label ?? '') ?? '';
+  const description = args.description ?? args.label ?? labelText(like === undefined ? '' : serviceLabel(like)) ?? '';
   if (description.length > LONGEST_DESCRIPTION)
     problems.push(`the description is longer than ${LONGEST_DESCRIPTION} characters`);
   const tags = textMapOf(args.tags);

@@ -1,7 +1,7 @@
 /** The actions with which a KeyStore generates successors, signs their CSRs, and takes their certificates. */
 
 import type { SignatureHash } from '../../primitives/formats/certificates/x509-parts.ts';
-import { type KeyRef, labelText } from '../../primitives/keys/key-record.ts';
+import { type KeyRef, labelText, serviceLabel } from '../../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../../primitives/keys/public-key.ts';
 import type { LastingArgsOf, ObjectShape } from '../../primitives/schema/shape.ts';
 import type { ActionSpec } from '../action-spec.ts';
@@ -87,7 +87,7 @@ export function generatorActions<Store extends KeyStore>(
   /** Returns the key as the device will list it, or the reason why there can be none. */
   function keyFor(open: Open, { locator, record }: KeyRef, described: Described | string): StoredKey | string {
     if (typeof described === 'string') return described;
-    const label = labelText(locator.label);
+    const label = labelText(target?.storedAs === undefined ? locator.label : serviceLabel({ locator, record }));
     if (label === undefined)
       return 'its label is no text; give the successor a name with the column new-label in a list of keys';
     const key = {

@@ -1,7 +1,14 @@
 /** The actions with which a KeyStore receives wrapped keys. They recognise a key that has arrived already. */
 
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
-import { type KeyRecord, type KeyRef, keyAttributes, labelText, usageOf } from '../../primitives/keys/key-record.ts';
+import {
+  type KeyRecord,
+  type KeyRef,
+  keyAttributes,
+  labelText,
+  serviceLabel,
+  usageOf,
+} from '../../primitives/keys/key-record.ts';
 import type { RestrictionName } from '../../primitives/keys/restrictions.ts';
 import type { WrappedKey } from '../../primitives/keys/wrapped-key.ts';
 import { type LastingArgsOf, object, optional } from '../../primitives/schema/shape.ts';
@@ -105,7 +112,7 @@ type Args = Partial<LastingArgsOf<typeof INPUT>> & { readonly like: KeyRef };
 function arrivingKey<Store extends KeyStore>(target: KeyTarget<Store>, store: Store, args: Args): StoredKey | string {
   const { locator, record } = args.like;
   const payload = args['wrapped-key']?.payload;
-  const label = args.label ?? labelText(locator.label);
+  const label = args.label ?? labelText(target.storedAs === undefined ? locator.label : serviceLabel(args.like));
   if (label === undefined) return 'its label is no text';
   if (locator.class !== 'secret' && locator.class !== 'private') return 'only secret and private keys are unwrapped';
   const arriving: StoredKey = {

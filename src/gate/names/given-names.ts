@@ -87,6 +87,7 @@ export async function usualAliases(context: GateContext, old: OldKey, newKey: Ke
     .flatMap(({ inputs }) => inputs.alias_prefix ?? []);
   const listed = listedName(ledger, record)?.label;
   const labels = [(listed ?? record.label) || record.id || 'unnamed'];
+  if (listed === undefined && record.certificateLabel !== undefined) labels.push(record.certificateLabel);
   const earlier = listed === undefined ? [newKey.locator, ...ledger.names.formerNames(record.locator)] : [];
   for (const { label } of earlier.filter((each) => ![record.locator.label, ''].includes(each.label))) {
     // Applications follow a label that has passed to another old key.

@@ -4,7 +4,14 @@
  */
 import { conventionsOf } from '../../device/conventions.ts';
 import { applicationName } from '../../device/names/application-name.ts';
-import { type Locator, labelText, locatorName, renamed, shownName } from '../../primitives/keys/key-record.ts';
+import {
+  type Locator,
+  labelText,
+  locatorName,
+  renamed,
+  serviceLabel,
+  shownName,
+} from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -126,7 +133,8 @@ async function unexpectedLabel(
   // Applications cannot search by label there.
   if (copy.holder.description.capabilities.needsKeyIds) return undefined;
   const label = valueIn(await copy.name())?.label;
-  if (label === undefined || label === record.locator.label) return undefined;
+  if (label === undefined || [record.locator.label, serviceLabel({ locator: record.locator, record })].includes(label))
+    return undefined;
   return label === chosenName(ledger, record).label ? undefined : (labelText(label) ?? label);
 }
 

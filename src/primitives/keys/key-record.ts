@@ -233,6 +233,10 @@ export function shownName({ locator: { label, id }, certificateLabel }: LocatedK
   return labelText(label) ?? readable(shownLabel({ label, labelIsHex: true }));
 }
 
+/** Returns the label in hex for a key service, which has only one name for a key, and no certificate to carry it. */
+export const serviceLabel = ({ locator, record }: Pick<KeyRef, 'locator' | 'record'>): string =>
+  locator.label || labelHex(record?.certificateLabel ?? '');
+
 /** True if the id begins with one of these marks, or if the label contains one between spaces. */
 export const carriesMark = ({ id, label }: Pick<Locator, 'id' | 'label'>, ...marks: readonly string[]): boolean =>
   marks.some((mark) => id.startsWith(mark) || `20${label}20`.includes(labelHex(` ${mark} `)));

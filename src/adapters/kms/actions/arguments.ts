@@ -5,6 +5,8 @@
 
 import { optionalKey } from '../../../device/kit/arguments.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
+import type { KeyRef } from '../../../primitives/keys/key-record.ts';
+import { plainLabel } from '../../../primitives/keys/plain-label.ts';
 import type { Shape } from '../../../primitives/schema/shape.ts';
 import { optional } from '../../../primitives/schema/shape.ts';
 
@@ -19,12 +21,22 @@ export const earlierAliasField = optional({
   description: 'Another alias that an earlier run may have given to the key. It is used if `alias` does not exist',
 });
 
-/** Returns undefined unless the step names another alias that can exist. */
-export function earlierAliasIn(
-  args: Partial<Record<'alias' | 'earlier-alias', string | undefined>>,
-): string | undefined {
+interface AliasArguments extends Partial<Record<'alias' | 'earlier-alias', string | undefined>> {
+  readonly like?: KeyRef | undefined;
+  readonly 'successor-of'?: KeyRef | undefined;
+}
+
+/**
+ * Returns the other aliases that an earlier run may have given to the key. Earlier releases named a key without a label
+ * after its id, behind the same prefix.
+ */
+export function earlierAliasesIn(args: AliasArguments): readonly string[] {
   const { alias, 'earlier-alias': earlier = '' } = args;
-  return earlier !== alias && RegExp(aliasShape.pattern).test(earlier) ? earlier : undefined;
+  const old = args.like ?? args['successor-of'];
+  const name = plainLabel(old?.newName?.label === undefined ? (old?.record?.certificateLabel ?? '') : '');
+  const isUnlabelled = old?.locator.label === '' && name !== '' && alias?.endsWith(name) === true;
+  const byId = isUnlabelled ? [alias.slice(0, -name.length) + old.locator.id] : [];
+  return [...byId, earlier].filter((each) => each !== alias && RegExp(aliasShape.pattern).test(each));
 }
 
 export const likeField = optionalKey('The source key. With it, the plan reports keys that KMS does not support');

@@ -10,7 +10,7 @@ import { applied, block, done, note, routineNote } from '../../../device/kit/act
 import { creates } from '../../../device/kit/predictions.ts';
 import type { Difference } from '../../../device/properties/differences.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { labelHex } from '../../../primitives/keys/key-record.ts';
+import { labelHex, serviceLabel } from '../../../primitives/keys/key-record.ts';
 import { aliasTarget, CUT_OVER, createAlias, cutOverOf, newAliasProblems } from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import {
@@ -45,10 +45,11 @@ const SHORTEST_WINDOW_DAYS = 7;
 const IF_NEEDED = 'if that KMS key is the copy of another old key, relabel the present key on the old device instead';
 
 const labelFor = ({ label, like }: CreationArguments): string =>
-  label === undefined ? (like?.locator.label ?? '') : labelHex(label);
+  label === undefined && like !== undefined ? serviceLabel(like) : labelHex(label ?? '');
 
-/** A copy keeps its label when its source key gets another one. */
-function labelOfCopy(args: CreationArguments, { KeyId: id }: KeyMetadata): string {
+/** A copy keeps its label when its source key gets another one, also if that was the empty label. */
+function labelOfCopy(args: CreationArguments, { KeyId: id, Description: description }: KeyMetadata): string {
+  if (description === '' && args.label === undefined && args.like?.locator.label === '') return '';
   const recorded = args.like?.recordedKey;
   return (recorded?.id === id ? recorded?.formerLabel : undefined) ?? labelFor(args);
 }

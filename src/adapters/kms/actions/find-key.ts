@@ -18,7 +18,7 @@ import { SOURCE_TAG } from '../key-tags.ts';
 import { refOf } from '../locate.ts';
 import { findPreparedKey } from '../prepared-keys.ts';
 import { specMismatch } from '../routes.ts';
-import { aliasShape, earlierAliasField, earlierAliasIn, likeField } from './arguments.ts';
+import { aliasShape, earlierAliasesIn, earlierAliasField, likeField } from './arguments.ts';
 
 /** Returns null if the key can receive material, and if the type and size of the source key fit it. */
 function objection(region: string, metadata: KeyMetadata, alias: string, like: KeyRef | undefined): string | null {
@@ -39,12 +39,13 @@ function objection(region: string, metadata: KeyMetadata, alias: string, like: K
 async function lookUpAlias(
   kms: KmsConnection,
   alias: string,
-  earlier: string | undefined,
+  earlier: readonly string[],
 ): Promise<readonly [string, KeyMetadata | null]> {
-  const metadata = await findTarget(kms, alias);
-  if (metadata !== null || earlier === undefined) return [alias, metadata];
-  const earlierKey = await findTarget(kms, earlier);
-  return earlierKey === null ? [alias, null] : [earlier, earlierKey];
+  for (const each of [alias, ...earlier]) {
+    const metadata = await findTarget(kms, each);
+    if (metadata !== null) return [each, metadata];
+  }
+  return [alias, null];
 }
 
 /** A multi-Region key was rotated in the Region that had the primary key at that time. */
@@ -68,7 +69,7 @@ function hasGeneration(kms: KmsConnection, { metadata, tags }: CatalogEntry, { i
 async function lookUp(
   kms: KmsConnection,
   alias: string,
-  earlier: string | undefined,
+  earlier: readonly string[],
   like: KeyRef | undefined,
 ): ReturnType<typeof lookUpAlias> {
   if (like?.preparedKey !== undefined) {
@@ -108,7 +109,7 @@ export const findKey = kmsAction({
   },
   async preview(kms, { like, ...args }) {
     if (args.alias === undefined) return [];
-    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args), like);
+    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasesIn({ ...args, like }), like);
     if (metadata === null) return [block(`${alias} does not exist in ${kms.region}`)];
     const problem = objection(kms.region, metadata, alias, like);
     if (problem !== null) return [block(problem)];
@@ -124,7 +125,7 @@ export const findKey = kmsAction({
       : [existing];
   },
   async perform(kms, { args: { like, ...args } }) {
-    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasIn(args), like);
+    const [alias, metadata] = await lookUp(kms, args.alias, earlierAliasesIn({ ...args, like }), like);
     if (metadata === null) throw kms.fail('key-not-found', `${alias} does not exist in ${kms.region}.`);
     const problem = objection(kms.region, metadata, alias, like);
     if (problem !== null) throw kms.fail('capability-missing', `${problem}; it was left alone.`);

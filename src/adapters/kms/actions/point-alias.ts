@@ -30,7 +30,7 @@ import { describeKey, inWords, keyIdOf } from '../locate.ts';
 import { plannedKeyOf } from '../planned-keys.ts';
 import { aliasOfKey } from '../prepared-keys.ts';
 import { copyAliases, previewReplicaAliases } from '../replica-aliases.ts';
-import { aliasShape, earlierAliasField, earlierAliasIn, likeField, text } from './arguments.ts';
+import { aliasShape, earlierAliasesIn, earlierAliasField, likeField, text } from './arguments.ts';
 
 const NONE = 'none';
 
@@ -131,10 +131,8 @@ export const pointAlias = kmsAction({
       const kept = await aliasUnderFormerName(kms, args);
       if (kept !== '') return [aliasInPlace(kept)];
       const target = await aliasTarget(kms, alias);
-      const earlier = earlierAliasIn(args);
-      if (target === null && earlier !== undefined && key !== undefined) {
-        if ((await aliasTarget(kms, earlier))?.KeyId === key.locator.id) return [aliasInPlace(earlier)];
-      }
+      for (const earlier of target === null && key !== undefined ? earlierAliasesIn(args) : [])
+        if ((await aliasTarget(kms, earlier))?.KeyId === key?.locator.id) return [aliasInPlace(earlier)];
       const change = key === undefined ? [] : [missingAlias(alias)];
       if (target === null)
         return [...newAliasProblems(alias), ...(key === undefined ? [routineNote(`gets ${alias}`)] : change)];

@@ -20,7 +20,7 @@ import {
 } from '../../../device/kit/successors/kinds.ts';
 import { afterChange } from '../../../primitives/errors/keyferry-error.ts';
 import { hasHmacType } from '../../../primitives/keys/allowed-losses.ts';
-import { type KeyRef, labelText, renamed } from '../../../primitives/keys/key-record.ts';
+import { type KeyRef, labelText, renamed, serviceLabel } from '../../../primitives/keys/key-record.ts';
 import { spkiSha256 } from '../../../primitives/keys/public-key.ts';
 import { object } from '../../../primitives/schema/shape.ts';
 import { closedKeyNotes, differenceNotes, keyOfLostCall, previewNewKeys, sendCreateKey } from '../actions/new-key.ts';
@@ -81,7 +81,7 @@ function successorOf(kms: KmsConnection, args: Args, wanted: Described | string,
   return { ...value, creation, notes: remark === null ? notes : [remark, ...notes] };
 }
 
-const labelFor = ({ like }: Args): string => renamed(like).locator.label;
+const labelFor = ({ like }: Args): string => serviceLabel(renamed(like));
 
 function outputsOf(kms: KmsConnection, metadata: KeyMetadata, label: string): Outputs {
   const key = refOf(kms, metadata, label);

@@ -52,7 +52,10 @@ function specFor(wanted: Described, region: string): Derivation<ImportableSpec> 
   );
 }
 
-/** KMS protects data keys by encrypting them, so a key that only wraps still has a use there. */
+/**
+ * KMS protects data keys by encrypting them, so a key that only wraps still has a use there. That does not hold for a
+ * key with `rights`: a YubiHSM wraps only its own objects, and has other capabilities for data.
+ */
 const NEAREST_USE: Readonly<Partial<Record<Usage, Usage>>> = { wrap: 'encrypt', unwrap: 'decrypt' };
 
 interface Choices {
@@ -84,7 +87,8 @@ export function successorSpec(
   if (usage === null) return noValue(doubt ?? '', blockCause);
   const attributes = attributesOf({ KeyId: '', Origin: 'AWS_KMS', KeySpec: spec, KeyUsage: usage });
   const uses = neededUses(old.record ?? old.locator, usesIn(wanted.attributes));
-  if (!uses.some((use) => attributes[NEAREST_USE[use] ?? use] === true))
+  const nearest = old.record?.rights === undefined ? NEAREST_USE : {};
+  if (!uses.some((use) => attributes[nearest[use] ?? use] === true))
     return noValue(
       `a KMS key of the spec ${spec} for ${usage} would have none of its uses (${uses.join(', ') || 'none'})`,
     );

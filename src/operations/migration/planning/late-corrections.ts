@@ -63,7 +63,7 @@ export function lateCorrections(
     if (isPreparedKey(ledger.whereabouts.find(record), arrival.locator.id)) continue;
     // An adopted key has the label and the attributes that its application has given it.
     if (namedSuccessorIn(listing) !== undefined) continue;
-    const known = applicationName(record, listing?.newName)?.label;
+    const known = applicationName(record, listing?.newName)?.label ?? record.certificateLabel;
     const isKnown = label !== null && known !== undefined && fitsLabel(label, known);
     if (listing !== undefined && label !== null && !isKnown && isMisnamed(label, listing, { record, arrival, ledger }))
       addTo(namesByDifference, OTHER_LABEL, {
