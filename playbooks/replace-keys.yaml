@@ -67,6 +67,14 @@ each:
       key: "${{ steps.successor.key }}"
       successor-of: "${{ key }}"
       replace: "${{ inputs.replace_alias }}"
+  - id: settings
+    do: target.inherit-settings
+    when: key.has_settings # aliases or an automatic rotation
+    with:
+      key: "${{ steps.successor.key }}"
+      like: "${{ key }}"
+      replace: "${{ inputs.replace_alias }}"
+      allow-lost: "${{ inputs.allow_lost }}"
 
 policy:
   concurrency: 16

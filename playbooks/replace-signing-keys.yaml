@@ -82,6 +82,14 @@ each:
       key: "${{ steps.successor.private_key }}"
       successor-of: "${{ key }}"
       replace: "${{ inputs.replace_alias }}"
+  - id: settings
+    do: target.inherit-settings
+    when: key.has_settings # aliases or an automatic rotation
+    with:
+      key: "${{ steps.successor.private_key }}"
+      like: "${{ key }}"
+      replace: "${{ inputs.replace_alias }}"
+      allow-lost: "${{ inputs.allow_lost }}"
   # A pair that only decrypts, unwraps or derives cannot sign a CSR.
   - do: target.request-certificate
     when: >-

@@ -244,6 +244,8 @@ export interface InventoryQuery {
   readonly fingerprint?: { readonly salt: Uint8Array; readonly methods: readonly FingerprintMethod[] };
   /** Prefer `decrypt-ecb` for triple-DES keys, because another device cannot encrypt with their copies. */
   readonly decryptsTripleDes?: boolean;
+  /** The caller reads neither restrictions nor aliases, so a device may save the calls for them. */
+  readonly namesOnly?: true;
   /** Compute check values, which uses each key once. Default: true. */
   readonly kcv?: boolean;
 }

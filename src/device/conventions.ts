@@ -8,6 +8,8 @@ export interface Conventions {
   readonly allowsEqualLabels?: true;
   /** True if the actions give a new key the PKCS#11 name of the old one, in a meta object. */
   readonly hasMetaObjects?: true;
+  /** True if a key can have several names. */
+  readonly hasAliases?: true;
   /** True if a copy from the same kind of device can get its limits and its rotation after its material. */
   readonly hasLaterSettings?: true;
   /** True if a key has one usage, and an HMAC key has one hash, which nobody can change. */

@@ -33,7 +33,10 @@ export const canCopyObjects = (from: DeviceKind, to: DeviceKind): boolean => isT
  */
 const RECORDED_CONVENTIONS: ReadonlyMap<string | undefined, Conventions> = new Map([
   ['cloudhsm', { hasUsers: true }],
-  ['kms', { hasFixedPurpose: true, mayLoseImports: true, ciphertextFormat: 'kms', certificates: 'none' }],
+  [
+    'kms',
+    { hasAliases: true, hasFixedPurpose: true, mayLoseImports: true, ciphertextFormat: 'kms', certificates: 'none' },
+  ],
   ['vault', { ciphertextFormat: 'vault', certificates: 'one-chain' }],
 ]);
 

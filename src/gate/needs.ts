@@ -15,7 +15,7 @@ import { foreseeKey, KEY_REMEDIES, keyItself } from './needs/key-itself.ts';
 import { laterSettings, SETTING_REMEDIES } from './needs/later-settings.ts';
 import { FILE_REMEDIES, foreseeFiles, listedFiles } from './needs/listed-files.ts';
 import { listedUsage } from './needs/listed-usage.ts';
-import { NAME_REMEDIES, names } from './needs/names.ts';
+import { foreseeNames, NAME_REMEDIES, names } from './needs/names.ts';
 import { objections } from './needs/objections.ts';
 import { foreseeOldVersions, OLD_VERSION_REMEDIES, oldVersions } from './needs/old-versions.ts';
 import { preparedKey } from './needs/prepared-key.ts';
@@ -162,6 +162,7 @@ export const NEEDS = {
     warns: [],
     isAboutCopy: true,
     judge: names,
+    foresee: foreseeNames,
     remedies: NAME_REMEDIES,
   }),
   settings: need({

@@ -49,6 +49,7 @@ import { takenNameFindings, withOwnCopies } from './target/name-findings.ts';
 import { isPreparedKeyUnproven, tieToServiceKeys } from './target/service-keys.ts';
 import { arrivalNames, clashText, type Places, placesOf, takePairPlaces, takePlaces } from './target/target-room.ts';
 import { unprovenKeyFinding } from './target/unproven-keys.ts';
+import { whyNoNewSuccessor } from './target/unused-keys.ts';
 import { type Climb, Ladder, trialFinding } from './wrapping/choose-mechanism.ts';
 import { hasTrials } from './wrapping/trials.ts';
 import { lengthProblem } from './wrapping/wrapping-length.ts';
@@ -234,7 +235,10 @@ async function previewGroup<Item extends Candidate>(
     if (finding.level === 'skip') Object.assign(draft, { action: 'skip', reasons: [finding.reason] });
     else block(draft, finding);
   });
-  for (const draft of drafts.values()) {
+  const isReplacing = context.playbook.each.some(({ spec }) => spec.establishes === 'successor');
+  for (const [{ source }, draft] of drafts) {
+    const unused = isReplacing && isOpen(draft) && draft.there === null ? whyNoNewSuccessor(source) : null;
+    if (unused !== null) block(draft, unused);
     if (draft.action === 'block') addWayBack(draft, context);
     const instead = draft.action === 'move' ? await insteadOfWeakCopy(draft, context) : null;
     if (instead?.action === 'block') block(draft, instead.reason);

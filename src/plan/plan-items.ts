@@ -266,7 +266,9 @@ async function keyCandidates(
     const listing = listingOf(record);
     const promised = pin?.promisedKey({ key });
     const otherHalf = only === undefined ? otherHalfOf?.(record.locator) : promised?.otherHalf;
-    const newName = nameOf(record, listing?.newName, otherHalf);
+    // A stored plan has promised the name that follows from the aliases of that time.
+    const named = record.aliases && promised ? promised.record : record;
+    const newName = nameOf(named, listing?.newName, otherHalf);
     // V8 gives an empty object room for four fields, so the mechanism can be added later without more memory.
     const source = Object.assign(
       {},

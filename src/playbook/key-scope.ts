@@ -2,7 +2,13 @@
 
 import { hasFixedUses } from '../device/properties/working-key.ts';
 import { hashOfSource } from '../primitives/keys/hmac-hash.ts';
-import { ATTRIBUTE_NAMES, type KeyRecord, type NewName, snakeName } from '../primitives/keys/key-record.ts';
+import {
+  ATTRIBUTE_NAMES,
+  hasSettingsToInherit,
+  type KeyRecord,
+  type NewName,
+  snakeName,
+} from '../primitives/keys/key-record.ts';
 import { keyFileName, plainLabel } from '../primitives/keys/plain-label.ts';
 import type { KeyScope } from './model.ts';
 
@@ -56,6 +62,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
   kcv: ({ kcv }) => kcv ?? '',
   may_leave: ({ exportable }) => exportable,
   has_fixed_uses: hasFixedUses,
+  has_settings: hasSettingsToInherit,
   is_login: ({ isLogin }) => isLogin === true,
   is_later_version: ({ versionOf }) => versionOf !== undefined,
   ...Object.fromEntries(

@@ -151,6 +151,7 @@ export const KEY_FIELDS: Readonly<Record<string, FieldType>> = {
   is_login: 'bool',
   is_later_version: 'bool',
   has_fixed_uses: 'bool',
+  has_settings: 'bool',
   ...Object.fromEntries(ATTRIBUTE_NAMES.map((name) => [snakeName(name), 'bool' as const])),
 };
 

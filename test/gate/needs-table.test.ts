@@ -98,6 +98,7 @@ const VAULTS: Change = (world) => {
 };
 const ROTATING = { restrictions: { 'auto-rotation': '3600' } };
 const WITHDRAWN = { restrictions: { 'min-decryption-version': 'true' } };
+const ALIASES = { aliases: ['alias/orders', 'alias/shop'] };
 const FOREIGN = { material: 'foreign' };
 const TWIN: readonly Change[] = [further('old', { label: 'shop', id: '02' }), copy({ label: 'shop', id: '02' })];
 const UNLABELLED: Change = (world) => {
@@ -183,6 +184,10 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
     ['somebody speaks for them', 'signer', [TRUSTED], '-', '-', '-', '-', 'says', '-'],
   ],
   name: [
+    ['an alias is its label', 'aes', [source({ aliases: ['alias/orders'] })], 'met', 'met', 'taken-name', '-', 'met', 'run'],
+    ['a second alias finds nothing', 'aes', [source(ALIASES)], 'lost-alias', 'lost-alias', 'taken-name', '-', 'lost-alias', 'run'],
+    ['a second alias is given up', 'aes', [source(ALIASES), allowing('name')], 'says', 'says', 'taken-name', '-', 'says', 'run'],
+    ['its aliases are unknown', 'aes', [source({ hasUnreadAliases: true })], 'lost-alias', 'lost-alias', 'taken-name', '-', 'lost-alias', 'run'],
     ['it finds only the new key', 'aes', [], 'met', 'met', 'taken-name', '-', 'met', 'run'],
     ['the new key was renamed', 'aes', [copy({ label: 'shop' })], 'met', 'met', 'taken-name', '-', 'met', 'run'],
     ['a foreign key has its label and id', 'aes', [further('target', FOREIGN), allowing('name')], 'shared-name', 'shared-name', 'shared-name', '-', 'shared-name', 'run'],

@@ -11,6 +11,7 @@ export const kms: Adapter = {
   summary: 'AWS KMS, imported key material and successors (AWS SDK)',
   provides: ['key-holder', 'key-store', 'key-generator', 'kek-holder'],
   conventions: {
+    hasAliases: true,
     hasFixedPurpose: true,
     mayLoseImports: true,
     ciphertextFormat: 'kms',

@@ -14,6 +14,7 @@ import { isForeignAnswer } from './error-meanings.ts';
 import { asKmsError, clockProblem, isDenied, isNamed } from './errors.ts';
 import { KeyCatalog } from './key-catalog.ts';
 import { withSpec } from './key-model.ts';
+import { INHERITED } from './key-properties.ts';
 import { type Input, isRepeatable, type OperationName, type Output, type SupportedOperations } from './operations.ts';
 import type { KmsTransport } from './transport.ts';
 
@@ -82,6 +83,8 @@ export class KmsConnection {
   readonly keepsSourceNames = true;
   /** AWS KMS decrypts only OAEP with an RSA key. */
   readonly keptRestrictions = ['oaep-only'] as const;
+  /** successors/inheritance.ts predicts these. */
+  readonly keptBySuccessors = INHERITED;
   readonly name: string;
   readonly serial: string;
   readonly account: string | null;

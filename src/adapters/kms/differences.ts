@@ -8,6 +8,7 @@ import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KmsConnection } from './connection.ts';
 import type { Creation } from './creation.ts';
 import { isNamed } from './errors.ts';
+import { canonical } from './policy-properties.ts';
 
 /** Each difference continues the sentence "the KMS key …". Fields that the service leaves out are not compared. */
 export function lastingDifferences(metadata: KeyMetadata, creation: Creation): string[] {
@@ -82,15 +83,4 @@ export async function sharingNote(kms: Pick<KmsConnection, 'call'>, id: string):
     if (!(error instanceof KeyferryError) || !refusals.includes(error.code)) throw error;
     return `keyferry cannot read whether the KMS key ${id} is shared through AWS RAM (${command})`;
   }
-}
-
-/** In a policy, the order of lists and members has no meaning, and neither has a list around a single value. */
-function canonical(value: unknown): string {
-  if (Array.isArray(value)) {
-    const parts = value.map(canonical).sort();
-    return parts.length === 1 ? `${parts[0]}` : `[${parts.join()}]`;
-  }
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  const members = Object.entries(value).map(([name, member]) => `${JSON.stringify(name)}:${canonical(member)}`);
-  return `{${members.sort().join()}}`;
 }

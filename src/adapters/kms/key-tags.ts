@@ -76,6 +76,10 @@ export const ownTags = ({ attempt, source, label }: OwnTags): Tags => ({
   ...labelTag(label),
 });
 
+/** Leaves out the tags of keyferry and of AWS, which belong to one key. */
+export const usersTags = (tags: Tags): Tags =>
+  Object.fromEntries(Object.entries(tags).filter(([name]) => !name.startsWith(OWN_PREFIX) && !/^aws:/i.test(name)));
+
 /** Returns the errors in the tags that a playbook asks for. */
 export function tagProblems(tags: Tags): string[] {
   const names = Object.keys(tags);

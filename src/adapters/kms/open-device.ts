@@ -39,12 +39,14 @@ import { isDenied } from './errors.ts';
 import { FINGERPRINT_OPERATIONS, FINGERPRINTS, fingerprintKey, publicKeyOf } from './fingerprints.ts';
 import { checkEndpoint, endpointIn, findAccount, trustOf } from './identity.ts';
 import type { CatalogEntry } from './key-catalog.ts';
-import { isPendingDeletion, recordOf } from './key-model.ts';
+import { isPendingDeletion, modelOf, recordOf } from './key-model.ts';
+import { withProperties } from './key-properties.ts';
 import { tagsOfMark } from './key-tags.ts';
 import { showsLastUse } from './last-use.ts';
 import { describeKey, inWords, keyIdOf } from './locate.ts';
 import { type OperationName, SupportedOperations } from './operations.ts';
 import { showsOrigins } from './origins.ts';
+import { readAliases, readFacts } from './read-properties.ts';
 import { IMPORT_MECHANISMS } from './routes.ts';
 import { readLowerRates, readRates, readRegion, readSessions, readSettle, readTimeoutMs } from './settings.ts';
 import { surroundingsOf } from './surroundings.ts';
@@ -161,9 +163,14 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
   }
 
   async *inventory(query: InventoryQuery): AsyncIterable<readonly KeyRecord[]> {
-    for await (const page of this.#kms.catalog.everyKey()) {
-      const records = await inParallel(page, this.#kms.parallel, (entry) => this.#record(entry, query));
-      yield records.filter((record) => query.classes?.includes(record.class) ?? true);
+    const kms = this.#kms;
+    const aliases = query.namesOnly ? undefined : await readAliases(kms);
+    for await (const page of kms.catalog.everyKey()) {
+      const wanted = page.filter(({ metadata }) => query.classes?.includes(modelOf(metadata).class) ?? true);
+      yield await inParallel(wanted, kms.parallel, async (entry) => {
+        const record = await this.#record(entry, query);
+        return aliases === undefined ? record : withProperties(record, await readFacts(kms, entry, aliases));
+      });
     }
   }
 
@@ -204,7 +211,10 @@ export class KmsDevice extends ActingDevice<KmsConnection> implements KeyDevice,
 
   async read(key: KeyRef): Promise<KeyRecord> {
     const metadata = await describeKey(this.#kms, key);
-    return recordOf(this.#kms.serial, metadata, await this.#kms.catalog.tagsOf(keyIdOf(this.#kms, key)));
+    const id = keyIdOf(this.#kms, key);
+    const entry = { metadata, tags: await this.#kms.catalog.tagsOf(id) };
+    const facts = await readFacts(this.#kms, entry, await readAliases(this.#kms, id));
+    return withProperties(recordOf(this.#kms.serial, metadata, entry.tags), facts);
   }
 
   async surroundings(): Promise<Surroundings> {

@@ -17,6 +17,7 @@ export type OperationName =
   | 'DescribeKey'
   | 'DisableKey'
   | 'EnableKey'
+  | 'EnableKeyRotation'
   | 'Encrypt'
   | 'GenerateDataKeyWithoutPlaintext'
   | 'GenerateMac'
@@ -27,6 +28,7 @@ export type OperationName =
   | 'GetPublicKey'
   | 'ImportKeyMaterial'
   | 'ListAliases'
+  | 'ListGrants'
   | 'ListKeyRotations'
   | 'ListKeys'
   | 'ListResourceTags'
@@ -67,6 +69,7 @@ const CHANGING: ReadonlySet<OperationName> = new Set([
   'DeleteImportedKeyMaterial',
   'DisableKey',
   'EnableKey',
+  'EnableKeyRotation',
   'ImportKeyMaterial',
   'ReplicateKey',
   'RevokeGrant',
@@ -138,6 +141,7 @@ const PROBES: { readonly [N in OperationName]?: Input<N> } = {
     ExpirationModel: 'KEY_MATERIAL_DOES_NOT_EXPIRE',
   },
   ListAliases: { Limit: 1 },
+  ListGrants: { KeyId },
   ListKeyRotations: { KeyId },
   ListKeys: { Limit: 1 },
   ListResourceTags: { KeyId },

@@ -86,7 +86,7 @@ export const rotationNotes = (restrictions: Restrictions = {}): readonly string[
 /** Returns the parameter that gives a successor the automatic rotation of its old key. */
 export function rotationOf(restrictions: Restrictions = {}): { readonly auto_rotate_period?: number } {
   const seconds = restrictions['auto-rotation'];
-  return seconds === undefined ? {} : { auto_rotate_period: Number(seconds) };
+  return seconds === undefined || seconds === HIDDEN ? {} : { auto_rotate_period: Number(seconds) };
 }
 
 /** keyferry never sets these flags, because their owner cannot take them back. */

@@ -26,8 +26,10 @@ function* jsonLines(keys: Iterable<KeyRecord>): Iterable<string> {
 
 async function showText(screen: Screen, keys: readonly KeyRecord[]): Promise<void> {
   const { styles } = screen;
+  const hasAliases = keys.some(({ aliases }) => aliases !== undefined);
   const columns = [
     LABEL,
+    ...(hasAliases ? [{ title: 'ALIASES' }] : []),
     { title: 'ID', shrinkTo: 8 },
     { title: 'CLASS' },
     { title: 'TYPE' },
@@ -36,7 +38,7 @@ async function showText(screen: Screen, keys: readonly KeyRecord[]): Promise<voi
     REASON_COLUMN,
   ];
   function* rows(): Iterable<readonly Cell[]> {
-    for (const record of keys) yield row(record, styles);
+    for (const record of keys) yield row(record, styles, hasAliases);
   }
   await showTable(screen, columns, rows());
   const uncounted = uncountedText(keys);
@@ -50,10 +52,11 @@ const restrictionText = ({ restrictions = {} }: KeyRecord): string =>
     .map(([name, value]) => (name.endsWith('-template') ? name : `${name}: ${value}`))
     .join('; ');
 
-function row(record: KeyRecord, styles: Styles): readonly Cell[] {
+function row(record: KeyRecord, styles: Styles, hasAliases: boolean): readonly Cell[] {
   const exportable = record.exportable ? paintedCell('yes', styles.green) : paintedCell('no', styles.yellow);
   return [
-    labelOfKey(record),
+    record.aliases !== undefined && record.label === '' ? '-' : labelOfKey(record),
+    ...(hasAliases ? [record.aliases?.join(', ') ?? '-'] : []),
     record.id === '' ? '-' : record.id,
     record.class,
     keyKind(record),

@@ -218,9 +218,24 @@ const POINT_ALIAS = {
   unique: ['alias'],
 } as const;
 
+export const INHERIT_SETTINGS = {
+  name: 'inherit-settings',
+  summary:
+    'Only AWS KMS: give a successor the aliases and the rotation of its old key. Other devices leave this step out',
+  effect: 'create',
+  input: object({
+    key: key('The successor'),
+    like: key('The old key'),
+    replace: optional({ kind: 'boolean', description: 'Whether an alias may be taken from another key' }),
+    'allow-lost': allowLost,
+  }),
+  outputs: {},
+} as const;
+
 /** A device may lack these actions of its contract. Their steps then take the other action, or are left out. */
 export const OPTIONAL_ACTIONS: ReadonlyMap<string, string | null> = new Map([
   [POINT_ALIAS.name, null],
+  [INHERIT_SETTINGS.name, null],
   [WRITE_PUBLIC_KEY.name, null],
   [WRAP_SECRET_KEY.name, WRAP_KEY.name],
 ]);
@@ -272,6 +287,7 @@ export const CONTRACTS: Readonly<Record<ContractName, AdapterSpec>> = {
       ),
     }),
     POINT_ALIAS,
+    INHERIT_SETTINGS,
     REQUEST_CERTIFICATE,
     WRITE_PUBLIC_KEY,
     STORE_CERTIFICATE,

@@ -90,7 +90,7 @@ export function lossFindings(
   );
   const differences = restrictionDifferences(known, {}, device);
   // All other restrictions are attributes of PKCS#11.
-  const call = unknown === 'quorum' ? '' : ' (C_GetAttributeValue)';
+  const call = { quorum: '', 'key-policy': ' (kms:GetKeyPolicy)' }[unknown] ?? ' (C_GetAttributeValue)';
   const reasons = [
     refused && `${device} cannot give its copy the restriction ${refused}`,
     unknown &&
@@ -126,10 +126,13 @@ export interface KeepingDevice {
   readonly keepsRestrictions?: boolean;
   /** The restrictions and abilities that new keys have on this device, or whose loss its actions name themselves. */
   readonly keptRestrictions?: readonly RestrictionName[];
+  /** Like `keptRestrictions`, for those that no copy gets. */
+  readonly keptBySuccessors?: readonly RestrictionName[];
 }
 
 /** Returns the properties of the key in `like` that the device does not declare as kept. */
-function unkept(spec: ActionSpec, args: Arguments, { keptRestrictions = [] }: KeepingDevice): Restrictions {
+function unkept(spec: ActionSpec, args: Arguments, device: KeepingDevice): Restrictions {
+  const { keptRestrictions = [], keptBySuccessors = [] } = device;
   const like = args[arrivalOf(spec)?.like ?? 'like'];
   const old = isKeyRef(like) ? like.record : undefined;
   if (old?.restrictions === undefined) return {};
@@ -138,7 +141,9 @@ function unkept(spec: ActionSpec, args: Arguments, { keptRestrictions = [] }: Ke
     // Only a key with several versions can keep a limit on its older ones.
     (name) =>
       (name === 'min-encryption-version' && spec.takesVersions === true) ||
-      keptRestrictions.includes(name) ||
+      // No device can give a key a rotation period that nobody can read.
+      (keptRestrictions.includes(name) && !(name === 'auto-rotation' && old.restrictions?.[name] === HIDDEN)) ||
+      (spec.establishes === 'successor' && keptBySuccessors.includes(name)) ||
       ruleOf(name).isLocal === true ||
       ruleOf(name).isOfWrapping === true,
   );

@@ -84,6 +84,7 @@ export type RecordedRequest = Readonly<
     KeyEntry,
     | 'locator'
     | 'certificateLabel'
+    | 'aliases'
     | 'everUses'
     | 'hasRequest'
     | 'request'

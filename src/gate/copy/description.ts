@@ -43,7 +43,10 @@ export const CANNOT_HAVE: CannotHave = { state: 'cannot-have' };
 export const valueIn = <Value>(fact: Fact<Value>): Value | undefined =>
   fact.state === 'known' ? fact.value : undefined;
 
-export type Uses = Pick<KeyRecord, 'attributes' | 'rights' | 'unusableState' | 'pkcs11Name'>;
+export type Uses = Pick<
+  KeyRecord,
+  'attributes' | 'rights' | 'unusableState' | 'pkcs11Name' | 'aliases' | 'hasUnreadAliases'
+>;
 
 export interface Users {
   /** Returns the users who own or share the key. */

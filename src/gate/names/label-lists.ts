@@ -61,7 +61,7 @@ const KEY_CLASSES: readonly KeyClass[] = ['secret', 'private'];
 
 async function readLabels({ bound }: DeviceIndex, classes: readonly KeyClass[]): Promise<LabelList> {
   const list = new LabelList();
-  for await (const batch of bound.device.inventory({ classes, kcv: false }))
+  for await (const batch of bound.device.inventory({ classes, kcv: false, namesOnly: true }))
     for (const { locator } of batch) list.add(locator);
   return list;
 }

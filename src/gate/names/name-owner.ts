@@ -8,6 +8,7 @@ import {
   type Locator,
   labelText,
   locatorName,
+  nameInAlias,
   renamed,
   serviceLabel,
   shownName,
@@ -135,6 +136,7 @@ async function unexpectedLabel(
   const label = valueIn(await copy.name())?.label;
   if (label === undefined || [record.locator.label, serviceLabel({ locator: record.locator, record })].includes(label))
     return undefined;
+  if (record.aliases?.some((alias) => nameInAlias(alias) === labelText(label))) return undefined;
   return label === chosenName(ledger, record).label ? undefined : (labelText(label) ?? label);
 }
 

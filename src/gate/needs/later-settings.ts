@@ -1,5 +1,5 @@
 /**
- * A key with versions gets some settings only after its material: the limits on old versions when the owner raises them,
+ * A copy with versions gets some settings after its material: the limits on old versions when the owner raises them,
  * and the automatic rotation at the cut-over. `migrate` sets both, so nobody is asked to accept their loss.
  */
 import { LATER_SETTINGS, lackedBy, withoutRestrictions } from '../../primitives/keys/restrictions.ts';

@@ -7,19 +7,23 @@
  * | nothing, because one of the two keys was renamed | met, and the verdict shows the present name |
  * | nothing, and the material is there under the name of another old key | open until it has a copy of its own |
  * | nothing, because the name is in a meta object of the old device | open until the new key has that name |
+ * | nothing, because the name is an alias of the old key | open until the successor has that alias |
  * | another key, alone or beside the copy | open until the name is corrected; see also given-names.ts |
  *
  * The consent `name` in `allow_lost` is for applications that search by id. So it covers neither an id that finds
  * another key, nor a second name, whose id would find nothing.
  */
 
+import { recordedConventions } from '../../device/migration-abilities.ts';
 import { NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
-import { type Locator, labelText } from '../../primitives/keys/key-record.ts';
+import { type Locator, labelText, nameInAlias } from '../../primitives/keys/key-record.ts';
+import { acceptedLosses } from '../../records/decisions/decisions.ts';
 import { type Answer, met, notConcerned, type Open, open } from '../answers.ts';
-import type { Remedies } from '../assessment/dossier.ts';
+import { type Dossier, type Forecast, type Prospect, type Remedies, unlessAnswered } from '../assessment/dossier.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
 import { type CopyDescription, type Rival, valueIn } from '../copy/description.ts';
 import { withoutFact } from '../copy/unknown-facts.ts';
+import { missedAliases } from '../names/missed-aliases.ts';
 import { missedApplicationName, otherOwnerOf } from '../names/name-owner.ts';
 import { moveAgain } from './key-itself.ts';
 
@@ -44,6 +48,11 @@ export async function names(key: KeyAtRisk): Promise<Answer> {
           'other-name',
           `${missed}; set it with the tool of the device${copy.afterChange}, or if no application needs it, add ${NAME_LOSS} to the input allow_lost`,
         );
+  const aliases = await missedAliases(key.context, key.old, copy);
+  if (aliases !== undefined)
+    return search.allowedLosses?.includes(NAME_LOSS)
+      ? met(stays.consent([NAME_LOSS]))
+      : open('lost-alias', `${aliases}; if no application needs that, add ${NAME_LOSS} to the input allow_lost`);
   if (rival.state === 'cannot-have') return notConcerned('no-token-name');
   if (other === null) return met(stays.shownBy(copy, 'no key from elsewhere with the same name'));
   if (search.allowedLosses?.includes(NAME_LOSS)) return met(stays.consent([NAME_LOSS]));
@@ -112,4 +121,16 @@ function takenName(copy: CopyDescription, rival: Exclude<Rival, { by: 'label-and
   );
 }
 
-export const NAME_REMEDIES: Remedies = { 'lost-name': moveAgain };
+const acceptsLoss = ({ choices, name }: Prospect): boolean => acceptedLosses(choices, name).includes(NAME_LOSS);
+
+/** A device without aliases has room for one name. */
+export function foreseeNames({ view, arrival, isReplaced }: Dossier, prospect?: Prospect): Forecast {
+  if (prospect === undefined || arrival !== null || !isReplaced || new Set(view.aliases?.map(nameInAlias)).size < 2)
+    return {};
+  return { asks: { aliases: !recordedConventions(prospect.to).hasAliases && !acceptsLoss(prospect) } };
+}
+
+export const NAME_REMEDIES: Remedies = {
+  'lost-name': moveAgain,
+  'lost-alias': (_objection, prospect) => unlessAnswered('aliases', acceptsLoss(prospect), prospect),
+};

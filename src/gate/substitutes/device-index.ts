@@ -93,6 +93,7 @@ export class DeviceIndex {
       for await (const batch of this.bound.device.inventory({
         classes: ['secret', 'private'],
         kcv: false,
+        namesOnly: true,
         fingerprint: query,
       }))
         for (const { locator } of batch)
@@ -106,7 +107,11 @@ export class DeviceIndex {
   async typeNamed(key: Locator): Promise<string | undefined> {
     const types = await this.once('types', async () => {
       const found = new Map<number, string>();
-      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+      for await (const batch of this.bound.device.inventory({
+        classes: ['secret', 'private'],
+        kcv: false,
+        namesOnly: true,
+      }))
         for (const { locator } of batch) {
           const number = numberOfName(locator);
           found.set(number, found.has(number) ? 'several' : sharedText(locator.type));
@@ -127,6 +132,7 @@ export class DeviceIndex {
       for await (const batch of this.bound.device.inventory({
         classes: ['secret', 'private'],
         kcv: false,
+        namesOnly: true,
         fingerprint,
       }))
         for (const { locator } of batch) addTo(found, fullName(locator), locator.fingerprint?.value ?? null);
@@ -180,7 +186,11 @@ export class DeviceIndex {
   #names(): Promise<Readonly<Record<'byName' | 'byLabel', Keys>>> {
     return this.once('names', async () => {
       const keys: Locator[] = [];
-      for await (const batch of this.bound.device.inventory({ classes: ['secret', 'private'], kcv: false }))
+      for await (const batch of this.bound.device.inventory({
+        classes: ['secret', 'private'],
+        kcv: false,
+        namesOnly: true,
+      }))
         keys.push(...batch.map(({ locator }) => compactLocator(locator)));
       return { byName: groupBy(keys, fullName), byLabel: groupBy(keys, labelName) };
     });

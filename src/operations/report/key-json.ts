@@ -12,6 +12,7 @@ export function keyJson(record: KeyRecord): Readonly<Record<string, unknown>> {
     id: record.id,
     label: record.label,
     ...(record.labelIsHex ? { labelHex: record.label } : {}),
+    aliases: record.aliases,
     class: record.class,
     type: record.type,
     bits: record.bits,

@@ -98,6 +98,18 @@ const WORDS: Readonly<Record<LossName | `${LossPrefix}:`, LossHelp>> = {
     'The new key never rotates by itself.',
     'Choose a device that rotates keys, or rotate the key on a schedule of your own.',
   ),
+  'key-policy': limit(
+    'The successor allows what the policy of the old KMS key denies, or IAM policies can give access to it.',
+    'Give the step such a policy in your own playbook. If keyferry cannot read the old one, grant kms:GetKeyPolicy.',
+  ),
+  permissions: limit(
+    'A principal that the old key policy or a grant names may be unable to use the successor.',
+    'Add the same statement or grant to the successor. If keyferry cannot read the grants, grant kms:ListGrants.',
+  ),
+  'multi-region': limit(
+    'The successor can never have replicas in other Regions.',
+    'Generate the successor in AWS KMS. If it exists there already, tag it with keyferry:given-up first.',
+  ),
   trusted: limit(
     'Applications no longer trust the certificate or the wrapping key.',
     'Have the security officer of the new device mark the copy as trusted.',

@@ -52,6 +52,8 @@ function selectorOf({ name }: TaskObject, sharedLabels: ReadonlySet<string>): st
   const label = labelText(name.label);
   const isPlain = label !== undefined && !hexDigits(label) && !isPkcs11Uri(label);
   if (isPlain && (!sharedLabels.has(name.label) || name.versions !== undefined)) return label;
+  // An alias and the id of a KMS key are unique, and no PKCS#11 URI can have such an id.
+  if (/[^0-9a-f]/.test(name.id)) return name.aliases?.[0] ?? name.id;
   if (name.id === '' && sharedLabels.has(name.label)) return undefined;
   const bytes = (hex: string): string => hex.replaceAll(/../g, '%$&');
   const object = label === undefined ? bytes(name.label) : encodeURIComponent(label);

@@ -7,7 +7,9 @@ import { type Addition, editOf, type MigrationEdit } from '../../playbook/migrat
 import { quoted, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../primitives/errors/or-error.ts';
+import { NAME_LOSS } from '../../primitives/keys/allowed-losses.ts';
 import { allowedChanges, sortedChanges } from '../../primitives/keys/certificate-changes.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { Decisions } from '../../records/decisions/decisions.ts';
 import type { FollowedMigration } from './followed-migration.ts';
 import { type Answer, entriesFor, unansweredEntries } from './offered-decisions.ts';
@@ -141,6 +143,8 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
       ];
     case 'decision':
       return entriesFor(objects, ({ name }) => dispositionsFor(name, choices.decisions), migration);
+    case 'aliases':
+      return forEach(() => choicesOf('allow-lost', [JSON.stringify(NAME_LOSS)]));
     case 'usage':
       return forEach((values) => choicesOf('kms-usage', values));
     case 'hash':
@@ -193,10 +197,19 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
   }
 }
 
+/** An entry can have only one line `allow-lost`, so the words of all tasks about the same keys are joined. */
+function withOneConsent(additions: readonly Addition[]): readonly Addition[] {
+  const groups = groupBy(additions, (each) => (each.name === 'allow-lost' ? JSON.stringify(each.keys) : each));
+  return [...groups.values()].flatMap(([first, ...others]) => {
+    if (first === undefined || others.length === 0) return first ?? [];
+    return { ...first, value: JSON.stringify([first, ...others].map(({ value }) => JSON.parse(value)).join(',')) };
+  });
+}
+
 /** Returns the one block that has the lines of all tasks, or undefined if they have none. */
 export function blockOf(tasks: readonly Task[], { file }: FollowedMigration): MigrationEdit | undefined {
   const additions = new Map(tasks.flatMap(({ edit }) => edit).map((addition) => [JSON.stringify(addition), addition]));
-  const edit = orError(() => editOf(file, [...additions.values()]));
+  const edit = orError(() => editOf(file, withOneConsent([...additions.values()])));
   // The next command reports a file that cannot be read.
   return edit instanceof KeyferryError ? undefined : edit;
 }

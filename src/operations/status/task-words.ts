@@ -114,6 +114,8 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   trust,
   'cut-over': (task, { from, to }) =>
     `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot switch off keys on "${from.name}". When they have changed to "${to.name}", confirm that with --cut-over.`,
+  aliases: (task, { to }) =>
+    `Not every alias of ${which(task, 'key')} finds a successor on "${to.name}". In AWS KMS, migrate adds those that are free. If no application needs the others, accept the loss of "name" with allow-lost.`,
   limits: (task, { from, to }) =>
     `"${to.name}" still accepts ${which(task, 'version')}, which "${from.name}" refuses. migrate sets the same limits there.`,
   rotation: (task, { to }) =>
@@ -141,6 +143,7 @@ export const BRIEF: Readonly<Partial<Record<string, string>>> = {
   'escrow-device': 'a second HSM for spare copies under "escrow"',
   'guessed-hash': 'the hash of HMAC keys',
   uses: 'consent to lost uses',
+  aliases: 'consent to lost aliases',
   signatures: 'the signatures of approvers',
   plaintext: '--allow-plaintext',
   certificates: 'new certificates',

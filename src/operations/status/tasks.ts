@@ -36,6 +36,7 @@ const KINDS = {
   'other-usage': { who: 'operator', wait: 'decision' },
   'guessed-hash': { who: 'owners', wait: 'decision', isStatement: true },
   uses: { who: 'owners', wait: 'uses', isStatement: true },
+  aliases: { who: 'owners', wait: 'decision', isStatement: true },
   signatures: { who: 'approvers', wait: 'signatures', hasNoCommand: true },
   rollover: { who: 'owners', wait: 'decision' },
   move: { who: 'keyferry', wait: null },

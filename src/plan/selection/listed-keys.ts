@@ -5,7 +5,7 @@ import type { DecisionKind } from '../../playbook/answers/decision-kinds.ts';
 import type { Migration } from '../../playbook/migration-file.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { halvesAmong } from '../../primitives/keys/halves.ts';
-import { formsOfKey, formsOfName, formsOfOldest, formsOfShownLabel } from '../../primitives/keys/key-name.ts';
+import { formsOfKey, formsOfName, formsOfShownLabel, furtherForms } from '../../primitives/keys/key-name.ts';
 import {
   isObjectClass,
   type KeyRecord,
@@ -64,7 +64,7 @@ interface Matching {
   readonly objects?: readonly NamedObject[];
 }
 
-type PresentKey = Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'isCertificate'> &
+type PresentKey = Pick<KeyRecord, 'locator' | 'versionOf' | 'versions' | 'aliases' | 'isCertificate'> &
   Partial<Pick<KeyRecord, 'attributes' | 'isOnFixedDevice'>>;
 
 /** `keys` are all objects of the device. */
@@ -169,7 +169,7 @@ function indexOf<Key extends NamedObject>(keys: readonly Key[], names?: Names): 
   const index = new Map<string, Key[]>();
   for (const key of keys)
     for (const name of [key, ...(names?.underFormerNames(key) ?? [])]) {
-      for (const form of [...formsOfKey(name), ...formsOfOldest(name)]) addTo(index, form, key);
+      for (const form of [...formsOfKey(name), ...furtherForms(name)]) addTo(index, form, key);
       // Many keys can have one label or one id, and a row with both must not search through them.
       addTo(index, formsOfKey(name).join(), key);
       for (const form of shownNames(name)) addTo(index, `shown ${form}`, key);
@@ -247,7 +247,7 @@ export function rowFinder(list: KeyList, names: Names): RowFinder {
   }
   const rowOf = (key: NamedObject): FoundRow | undefined => {
     const whole = key.versionOf === undefined ? [] : formsOfName(key.versionOf).slice(0, 1);
-    const forms = [formsOfKey(key).join(), ...shownNames(key), ...formsOfKey(key), ...formsOfOldest(key), ...whole];
+    const forms = [formsOfKey(key).join(), ...shownNames(key), ...formsOfKey(key), ...furtherForms(key), ...whole];
     const listedClass = key.class === 'public-key' ? 'public' : key.class;
     const [row] = forms.flatMap((form) => rows.get(`${listedClass}/${form}`) ?? rows.get(`/${form}`) ?? []);
     return row ?? whole.map((form) => labelled.get(form))[0];

@@ -6,6 +6,7 @@
 import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import type { SourceFile } from '../../device/built-in/described-files.ts';
 import { conventionsOf } from '../../device/conventions.ts';
+import { withAliasName } from '../../device/names/application-name.ts';
 import { readIfThere, refOn } from '../../device/proof/material.ts';
 import type { Gate } from '../../gate/gate.ts';
 import { recordOfCopy } from '../../gate/substitutes/substitute.ts';
@@ -63,7 +64,7 @@ export function namesOnTarget({ playbook, devices, gate, migration }: PreviewCon
     const owner =
       (record.class === 'public' && gate.ledger.whereabouts.privateKeyOf(record.locator, otherHalf)) || record;
     const arrival = arrivalOn(target, gate.ledger.whereabouts.find(owner));
-    if (arrival === undefined) return isGenerating ? withHexId(record, listed) : listed;
+    if (arrival === undefined) return isGenerating ? withHexId(record, withAliasName(record, listed)) : listed;
     // Outside a migration, a list can ask for a further successor.
     if (isGenerating && (arrival.kind !== 'successor' || (listed !== undefined && migration === undefined)))
       return listed;

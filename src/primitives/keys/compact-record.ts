@@ -120,5 +120,9 @@ export function compactRecord(record: KeyRecord, handle = ''): KeyRecord {
     record.isMetaObject && { isMetaObject: true },
     record.isOnFixedDevice && { isOnFixedDevice: true },
     record.hmacHash !== undefined && { hmacHash: sharedText(record.hmacHash) },
+    record.unusableState !== undefined && { unusableState: record.unusableState },
+    record.aliases && { aliases: record.aliases },
+    record.hasUnreadAliases && { hasUnreadAliases: true },
+    record.tags && { tags: record.tags },
   );
 }

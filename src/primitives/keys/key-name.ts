@@ -16,7 +16,8 @@ let latest: { readonly name: string; readonly forms: readonly string[] } | undef
 /** Returns the forms under which a key with this name can be listed. */
 export function formsOfName(name: string): readonly string[] {
   if (latest?.name === name) return latest.forms;
-  const id = hexDigits(name)?.toLowerCase();
+  // The id of a multi-Region key in AWS KMS is no hex text.
+  const id = /^mrk-[0-9a-f]{32}$/.test(name) ? name.replace('-', '') : hexDigits(name)?.toLowerCase();
   latest = { name, forms: [labelForm(name), ...(id ? [`id ${id}`] : [])] };
   return latest.forms;
 }
@@ -55,9 +56,20 @@ export const labelWithoutVersion = ({ label }: Pick<Locator, 'label'>): string =
     'latin1',
   ).toString('hex');
 
-/** Returns the form `LABEL:vN`, which names the oldest version of a key without the later ones. */
-export const formsOfOldest = ({ label, versions }: Pick<Locator, 'label'> & Versioned): readonly string[] =>
-  versions === undefined ? [] : [labelForm(`${Buffer.from(label, 'hex')}:v${versions.oldest}`)];
+/** A key in AWS KMS has these names beside its label. */
+export interface Aliased {
+  readonly aliases?: KeyRecord['aliases'] | undefined;
+}
+
+/**
+ * Returns the forms of the other names of a key. `LABEL:vN` names the oldest version without the later ones. An alias
+ * can take the place of the label, also in a row that has the id.
+ */
+export function furtherForms(key: Pick<Locator, 'label' | 'id'> & Versioned & Aliased): readonly string[] {
+  const { label, id, versions, aliases } = key;
+  if (versions !== undefined) return [labelForm(`${Buffer.from(label, 'hex')}:v${versions.oldest}`)];
+  return aliases?.flatMap((alias) => [labelForm(alias), formsOfKey({ label: labelHex(alias), id }).join()]) ?? [];
+}
 
 /** Returns the form `LABEL:v*`, which names all versions of a key. */
 export function formsOfAllVersions({

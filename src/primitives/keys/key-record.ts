@@ -1,6 +1,7 @@
 /** Describes keys on devices: their attributes, how they are found again, and what an inventory says about them. */
 import { createHash } from 'node:crypto';
 import type { Fingerprint } from './fingerprint.ts';
+import { plainLabel } from './plain-label.ts';
 import type { Restrictions } from './restrictions.ts';
 import type { Traits } from './traits.ts';
 
@@ -222,13 +223,24 @@ export function shownLabel({ label, labelIsHex }: Pick<KeyRecord, 'label' | 'lab
 export interface LocatedKey {
   readonly locator: Pick<Locator, 'label' | 'id'>;
   readonly certificateLabel?: string | undefined;
+  readonly aliases?: readonly string[] | undefined;
 }
+
+/** Leaves out the default prefix of the shipped playbooks too. A new alias cannot have a colon. */
+export const nameInAlias = (alias: string): string =>
+  alias.replace(/^alias\/(keyferry\/(?=.))?/, '').replaceAll(':', '-');
+
+/** The label of a KMS key is only a description, and its first alias is its name, unless an alias ends in the label. */
+export const namingAlias = (label: string, aliases: readonly string[]): string | undefined =>
+  label !== '' && aliases.some((alias) => alias.endsWith(`/${plainLabel(label)}`)) ? undefined : aliases[0];
 
 /**
  * The name of a key for people. Java, NSS and Knot DNS create keys without a label, and such a key goes by the label of
  * its certificate, or by its id. The name is only for showing, and must never identify a key.
  */
-export function shownName({ locator: { label, id }, certificateLabel }: LocatedKey): string {
+export function shownName({ locator: { label, id }, certificateLabel, aliases }: LocatedKey): string {
+  const alias = aliases && namingAlias(labelText(label) ?? '', aliases);
+  if (alias !== undefined) return alias;
   if (label === '') return certificateLabel ?? (id === '' ? '(no name)' : `id ${id}`);
   return labelText(label) ?? readable(shownLabel({ label, labelIsHex: true }));
 }
@@ -236,6 +248,10 @@ export function shownName({ locator: { label, id }, certificateLabel }: LocatedK
 /** Returns the label in hex for a key service, which has only one name for a key, and no certificate to carry it. */
 export const serviceLabel = ({ locator, record }: Pick<KeyRef, 'locator' | 'record'>): string =>
   locator.label || labelHex(record?.certificateLabel ?? '');
+
+/** True if a successor in AWS KMS needs the action `inherit-settings`. */
+export const hasSettingsToInherit = ({ aliases, restrictions }: KeyRecord): boolean =>
+  aliases !== undefined || restrictions?.['auto-rotation'] !== undefined;
 
 /** True if the id begins with one of these marks, or if the label contains one between spaces. */
 export const carriesMark = ({ id, label }: Pick<Locator, 'id' | 'label'>, ...marks: readonly string[]): boolean =>
@@ -290,6 +306,12 @@ export interface KeyRecord {
   readonly pkcs11Name?: Pkcs11Name;
   /** True for an object of the inventory that only holds such a name. It counts with its key. */
   readonly isMetaObject?: true;
+  /** For a key in AWS KMS: the names by which applications find it, sorted. Its label is only its description. */
+  readonly aliases?: readonly string[];
+  /** True if the key may have aliases that the caller cannot list. */
+  readonly hasUnreadAliases?: true;
+  /** The tags that people have given to a key in AWS KMS. */
+  readonly tags?: Readonly<Record<string, string>>;
   /** True if the devices file says that the device refuses to switch off the uses of its keys. */
   readonly isOnFixedDevice?: true;
   /**

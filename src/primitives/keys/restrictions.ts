@@ -51,6 +51,7 @@ const RULES = {
     meaning: 'the version is withdrawn, and neither decrypts nor verifies',
     isOfMaterial: true,
   },
+  'key-policy': { meaning: 'the key policy denies something, or shuts out IAM policies', isList: true },
   readable: { ability: 'a value that applications can read', isAsked: true, isOfMaterial: true },
   domains: { ability: 'a domain of the old key', isList: true, isLocal: true },
   capabilities: { ability: 'a capability of the old key', isList: true, isLocal: true },
@@ -58,6 +59,8 @@ const RULES = {
   hmac: { ability: 'the separate HMAC key that Vault uses for hmac/NAME' },
   convergent: { ability: 'convergent encryption' },
   'auto-rotation': { ability: 'automatic rotation' },
+  'multi-region': { ability: 'replicas in other Regions' },
+  permissions: { ability: 'a permission that the key policy or a grant gives', isList: true },
   trusted: { ability: 'the mark CKA_TRUSTED, which only a security officer can set' },
   'unknown-properties': { ability: 'a property that keyferry does not know', isList: true },
 } as const satisfies Readonly<Record<string, Rule>>;

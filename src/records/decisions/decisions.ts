@@ -17,7 +17,7 @@ import { isPkcs11Uri, parsePkcs11Uri } from '../../primitives/encoding/pkcs11-ur
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { orError } from '../../primitives/errors/or-error.ts';
 import { lossesIn } from '../../primitives/keys/allowed-losses.ts';
-import { formsOfKey, formsOfName, formsOfOldest } from '../../primitives/keys/key-name.ts';
+import { formsOfKey, formsOfName, furtherForms } from '../../primitives/keys/key-name.ts';
 import { labelHex } from '../../primitives/keys/key-record.ts';
 import { addTo } from '../../primitives/lists-by-key.ts';
 import type { Names } from '../identity/names.ts';
@@ -111,7 +111,7 @@ export class Decisions {
     // The label of a key names all its versions.
     const whole = object.versionOf === undefined ? NONE : formsOfName(object.versionOf).slice(0, 1);
     const own = [object, ...this.names.underFormerNames(object)].map(formsOfKey);
-    const forms = [...own.flat(), ...own.map((each) => each.join()), ...formsOfOldest(object), ...whole];
+    const forms = [...own.flat(), ...own.map((each) => each.join()), ...furtherForms(object), ...whole];
     return [...new Set(forms.flatMap((form) => this.#byForm.get(form) ?? [])), ...groups];
   }
 

@@ -80,6 +80,8 @@ export interface KeyView extends Versioned {
   readonly hasFixedUses?: true | undefined;
   /** See KeyRecord. */
   readonly certificateLabel?: string | undefined;
+  /** See KeyRecord. */
+  readonly aliases?: readonly string[] | undefined;
 }
 
 export const viewOf = (record: KeyRecord): KeyView => ({
@@ -94,6 +96,7 @@ export const viewOf = (record: KeyRecord): KeyView => ({
   ...(record.versionOf === undefined ? {} : { versionOf: record.versionOf }),
   ...(record.versions === undefined ? {} : { versions: record.versions }),
   ...(record.certificateLabel === undefined ? {} : { certificateLabel: record.certificateLabel }),
+  ...(record.aliases === undefined ? {} : { aliases: record.aliases }),
 });
 
 /** Thousands of keys have the same few uses, so each list is kept in memory only once. */
@@ -197,6 +200,8 @@ export class KeyEntry {
   declare isTrustAnchor: true | undefined;
   /** See KeyRecord. It stays when the certificate is deleted, so that the key keeps its name. */
   declare certificateLabel: string | undefined;
+  /** See KeyRecord. */
+  declare aliases: readonly string[] | undefined;
   /** See KeyView. */
   declare hasFixedUses: true | undefined;
   /** Set if a run has written a CSR for the successor. */
@@ -383,6 +388,7 @@ export class KeyEntry {
     if (view.versions !== this.versions) this.versions = view.versions;
     if (view.hasFixedUses !== this.hasFixedUses) this.hasFixedUses = view.hasFixedUses;
     if (view.certificateLabel !== undefined) this.certificateLabel = view.certificateLabel;
+    if (view.aliases !== this.aliases) this.aliases = view.aliases;
     this.lastUses = sharedUses(view.uses);
     const mayLackUses = isRetiring || this.#mayHaveBeenOff(fact);
     this.uses = sharedUses(view.uses, mayLackUses ? this.uses : NONE);

@@ -72,6 +72,10 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     text: 'The old key has a restriction, such as an end date, and its copy does not. Set it with the tool of the new device, or name it in the input `allow_lost`.',
     page: 'docs/2-move/mechanisms.md#restrictions',
   },
+  'lost-alias': {
+    text: 'Applications find the old KMS key by an alias that its successor lacks. In AWS KMS, `keyferry migrate` adds every alias that is free. If no application needs the alias, add `name` to the input `allow_lost`.',
+    page: 'docs/2-move/kms.md#aws-kms-as-the-old-device',
+  },
   'unset-limit': {
     text: 'The old Vault refuses this version of a key, and the new one does not. Run `keyferry migrate`, which raises `min_decryption_version` and `min_encryption_version` on the copy.',
     page: 'docs/2-move/vault.md#limits-and-automatic-rotation',

@@ -52,6 +52,12 @@ const TABLE = {
   'shared-name': { ...FAULT, words: 'on NEW, but ANOTHER KEY there has the same label and id', task: 'decision' },
   'taken-name': { ...FAULT, words: 'on NEW, but its name finds ANOTHER KEY there', advice: 'none', task: 'decision' },
   'other-name': { ...FAULT, words: 'on NEW, but without its PKCS#11 name', advice: 'none', task: 'decision' },
+  'lost-alias': {
+    ...PENDING,
+    words: 'replaced, but an alias does not find the successor',
+    hasSuccessor: true,
+    task: 'aliases',
+  },
   'lost-name': {
     ...PENDING,
     words: 'on NEW, but only under the name of another key',

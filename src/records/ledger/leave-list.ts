@@ -12,8 +12,8 @@ import {
   formsOfAllVersions,
   formsOfKey,
   formsOfName,
-  formsOfOldest,
   formsOfShownLabel,
+  furtherForms,
   type Versioned,
 } from '../../primitives/keys/key-name.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
@@ -85,7 +85,7 @@ const isExact = ({ label, id, type }: Row, object: NamedObject): boolean =>
 
 export const formsOfObject = (object: NamedObject): readonly string[] => [
   ...formsOfKey(object),
-  ...formsOfOldest(object),
+  ...furtherForms(object),
   ...formsOfAllVersions(object),
   ...(object.label === '' && object.name ? formsOfName(object.name) : []),
 ];

@@ -5,7 +5,7 @@
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import type { KeyEntry, KeyView } from './entry.ts';
 
-type Name = 'id' | 'locator' | 'versionOf' | 'versions' | 'certificateLabel';
+type Name = 'id' | 'locator' | 'versionOf' | 'versions' | 'certificateLabel' | 'aliases';
 type Evidence = 'kcv' | 'mark' | 'compared' | 'pairProof' | 'uses' | 'everUses' | 'isOther';
 type Place = 'arrival' | 'arrivals' | 'successor' | 'preparedKeys' | 'generation' | 'isSwitchedOff' | 'destroyed';
 

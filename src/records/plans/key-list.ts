@@ -2,7 +2,7 @@
 
 import { type KmsKeyName, readKmsKeyName } from '../../device/services/kms-key-name.ts';
 import type { Mistake } from '../../playbook/answers/decision-kinds.ts';
-import type { Versioned } from '../../primitives/keys/key-name.ts';
+import type { Aliased, Versioned } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, keyKind, type Locator, type NewName } from '../../primitives/keys/key-record.ts';
 
 /** The part of a row that stays with the key in its plan and its report. */
@@ -16,21 +16,22 @@ export interface Listing {
 }
 
 /** A key or another object, as a row can name it. */
-export interface NamedObject extends Pick<Locator, 'id' | 'label'>, Versioned {
+export interface NamedObject extends Pick<Locator, 'id' | 'label'>, Versioned, Aliased {
   readonly class: string;
 }
 
-type KnownKey = Versioned & Pick<KeyRecord, 'locator'> & Partial<Pick<KeyRecord, 'bits' | 'algorithm'>>;
+type KnownKey = Versioned & Aliased & Pick<KeyRecord, 'locator'> & Partial<Pick<KeyRecord, 'bits' | 'algorithm'>>;
 
 /** `kind` is for example `aes-256`. The list under `leave` compares it. */
 interface WithKind {
   readonly kind?: string;
 }
 
-export function namedKey(key: KnownKey & WithKind): Locator & Versioned & WithKind {
-  const { locator, versionOf, versions, bits, algorithm } = key;
+export function namedKey(key: KnownKey & WithKind): Locator & Versioned & Aliased & WithKind {
+  const { locator, versionOf, versions, bits, algorithm, aliases } = key;
   const kind = bits === undefined ? key.kind : keyKind({ type: locator.type, bits, algorithm });
   const named = kind ? { kind, ...locator } : locator;
+  if (aliases !== undefined) return { ...named, aliases };
   return versionOf === undefined && versions === undefined ? named : { ...named, versionOf, versions };
 }
 

@@ -380,4 +380,4 @@ export const migrationOf = ({ migration }: Pick<PlanHead, 'migration'>): string 
 
 /** The name of an item for people. `label` is empty for a key without a label. */
 export const itemName = ({ label, source }: Pick<PlanItem, 'label' | 'source'>): string =>
-  label === '' && source.kind === 'key' ? shownName(source.record) : label;
+  source.kind === 'key' && (label === '' || source.record.aliases !== undefined) ? shownName(source.record) : label;

@@ -16,8 +16,9 @@ export interface ServedTarget {
   describe(label: string): Promise<{ KeyId: string; KeyUsage: string; KeyState: string; ValidTo?: number }>;
 }
 
-export async function servedTarget(): Promise<ServedTarget> {
-  const served = await serveBuiltKms(['--port', '0', '--signatures', 'off'], { cwd: folderOfTest() });
+export async function servedTarget(servedRegion?: string): Promise<ServedTarget> {
+  const place = servedRegion === undefined ? [] : ['--region', servedRegion, '--state', servedRegion];
+  const served = await serveBuiltKms(['--port', '0', '--signatures', 'off', ...place], { cwd: folderOfTest() });
   for (const [name, value] of Object.entries(CREDENTIALS)) vi.stubEnv(name, value);
   onTestFinished(async () => {
     vi.unstubAllEnvs();

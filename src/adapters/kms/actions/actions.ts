@@ -10,6 +10,7 @@ import type { KmsConnection } from '../connection.ts';
 import { findKey } from '../data-keys.ts';
 import { requestCertificate, storeCertificate } from '../successors/certificates.ts';
 import { generateSuccessor, generateSuccessorPair } from '../successors/generate-successor.ts';
+import { inheritSettings, restoreAliases } from '../successors/inherit-settings.ts';
 import { writePublicKey } from '../successors/write-public-key.ts';
 import { checkEnvelopeUse } from './check-envelope-use.ts';
 import { checkUsable } from './check-usable.ts';
@@ -75,6 +76,8 @@ export const KMS_ACTIONS = tableOf<KmsConnection>([
   scheduleDeletion,
   generateSuccessor,
   generateSuccessorPair,
+  inheritSettings,
+  restoreAliases,
   requestCertificate,
   writePublicKey,
   storeCertificate,

@@ -3,19 +3,46 @@
  * moved since is not changed.
  */
 
+import type { Violation } from '../../../device/adapter.ts';
 import { ABSENT, ambiguous, applied, done } from '../../../device/kit/action.ts';
 import { object, required } from '../../../primitives/schema/shape.ts';
-import { aliasTarget, awaitTarget, findTarget } from '../aliases.ts';
-import { kmsAction } from '../connection.ts';
+import { aliasTarget, awaitTarget, type CutOver, findTarget } from '../aliases.ts';
+import { type KmsConnection, kmsAction } from '../connection.ts';
 
-const cutOver = required({
-  ...object({
-    alias: required({ kind: 'string' }),
-    key: required({ kind: 'string' }),
-    previous: required({ kind: 'string' }),
-  }),
-  description: 'The output cut_over of point-alias or create-alias',
+export const CUT_OVER_SHAPE = object({
+  alias: required({ kind: 'string' }),
+  key: required({ kind: 'string' }),
+  previous: required({ kind: 'string' }),
 });
+
+const cutOver = required({ ...CUT_OVER_SHAPE, description: 'The output cut_over of point-alias or create-alias' });
+
+export async function restore(kms: KmsConnection, { alias, key, previous }: CutOver): Promise<readonly Violation[]> {
+  const target = (await findTarget(kms, alias))?.KeyId ?? '';
+  if (target === previous) return [];
+  if (target !== key)
+    throw kms.fail('device-refused', `${alias} points to ${target} now, which this run did not do; it was left there.`);
+  if (previous === '') await kms.callSeen('DeleteAlias', { AliasName: alias }, `remove ${alias}`);
+  else
+    await kms.callSeen(
+      'UpdateAlias',
+      { AliasName: alias, TargetKeyId: previous },
+      `point ${alias} back to ${previous}`,
+    );
+  const { isAsRequested, target: shown } = await awaitTarget(kms, alias, previous === '' ? null : previous);
+  const message = `${kms.name}: ${alias} still shows ${shown ?? 'no key'}.`;
+  return isAsRequested ? [] : [{ code: 'attribute-mismatch', message }];
+}
+
+/** Returns the id of the key that the alias shows after the settle rule, or the empty text. */
+export async function settledTarget(kms: KmsConnection, { alias, previous }: CutOver): Promise<string> {
+  let target = '';
+  await kms.lookRepeatedly(async () => {
+    target = (await aliasTarget(kms, alias))?.KeyId ?? '';
+    return target === previous ? true : undefined;
+  });
+  return target;
+}
 
 export const restoreAlias = kmsAction({
   spec: {
@@ -26,37 +53,11 @@ export const restoreAlias = kmsAction({
     outputs: {},
     deviceCalls: { UpdateAlias: 1, DescribeKey: 1 },
   },
-  async perform(kms, { args }) {
-    const { alias, key, previous } = args['cut-over'];
-    const target = (await findTarget(kms, alias))?.KeyId ?? '';
-    if (target === previous) return done({});
-    if (target !== key) {
-      throw kms.fail(
-        'device-refused',
-        `${alias} points to ${target} now, which this run did not do; it was left there.`,
-      );
-    }
-    if (previous === '') await kms.callSeen('DeleteAlias', { AliasName: alias }, `remove ${alias}`);
-    else {
-      await kms.callSeen(
-        'UpdateAlias',
-        { AliasName: alias, TargetKeyId: previous },
-        `point ${alias} back to ${previous}`,
-      );
-    }
-    const { isAsRequested, target: shown } = await awaitTarget(kms, alias, previous === '' ? null : previous);
-    return isAsRequested
-      ? done({})
-      : done({}, [{ code: 'attribute-mismatch', message: `${kms.name}: ${alias} still shows ${shown ?? 'no key'}.` }]);
-  },
+  perform: async (kms, { args }) => done({}, await restore(kms, args['cut-over'])),
   async reconcile(kms, { args }) {
     const { alias, key, previous } = args['cut-over'];
-    let target = '';
-    const isRestored = await kms.lookRepeatedly(async () => {
-      target = (await aliasTarget(kms, alias))?.KeyId ?? '';
-      return target === previous ? true : undefined;
-    });
-    if (isRestored === true) return applied(done({}));
+    const target = await settledTarget(kms, args['cut-over']);
+    if (target === previous) return applied(done({}));
     return target === key ? ABSENT : ambiguous(`${alias} points to ${target}, which this run did not do`);
   },
 });

@@ -39,11 +39,12 @@ import { type EarlierCopy, earlierSuccessors } from '../earlier-copies.ts';
 import { publicKeyOf } from '../fingerprints.ts';
 import { hashDifferences, withHashOf } from '../hmac-keys.ts';
 import { importableSpec, KEY_USAGES, labelOf, modelOf } from '../key-model.ts';
-import { GIVEN_UP_TAG, newMark, successorDigest } from '../key-tags.ts';
+import { GIVEN_UP_TAG, newMark, ownTags, successorDigest } from '../key-tags.ts';
 import { inWords, refOf } from '../locate.ts';
 import { planKey } from '../planned-keys.ts';
 import { useDifferences } from '../planned-uses.ts';
 import { forgetPublicKeys } from './certificates.ts';
+import { inheritedArguments, lossDifferences, lostBySuccessor, policyFindings, tagFindings } from './inheritance.ts';
 import { differencesOf, type SuccessorSpec, successorSpec } from './successor-spec.ts';
 
 const {
@@ -74,7 +75,13 @@ function successorOf(kms: KmsConnection, args: Args, wanted: Described | string,
   const wish = asked === 'none' ? (KEY_USAGES.find((usage) => usage === existing?.KeyUsage) ?? null) : asked;
   const { value, note: remark, problem, blockCause } = successorSpec(wanted, like, { region: kms.region, wish, hash });
   if (value === null) throw new RefusedArgument(problem ?? '', blockCause);
-  const request = { ...rights, spec: value.spec, usage: value.usage, label: labelText(labelFor(args)) ?? '' };
+  const request = {
+    ...rights,
+    ...inheritedArguments(like, rights, existing),
+    spec: value.spec,
+    usage: value.usage,
+    label: labelText(labelFor(args)) ?? '',
+  };
   const { problems, notes } = creationProblems(kms, request);
   if (problems.length > 0) throw new RefusedArgument(problems.join('; '));
   const creation = { ...readCreation(kms, request), origin: 'AWS_KMS' } as const;
@@ -122,9 +129,12 @@ async function findingsFor(kms: KmsConnection, args: Args, wanted: Described | s
   const successor = successorOf(kms, args, wanted, earlier?.metadata);
   if (earlier === undefined) {
     planKey(args.like, keyPlan(successor.creation));
-    const ids =
-      args.like.newName?.id === undefined ? [] : ['AWS KMS chooses the id of its successor, so new-id has no effect'];
+    // A successor of a KMS key is offered the hex digits of the old id, which nobody has asked for.
+    const isListed = ![undefined, args.like.locator.id.replace(/[^0-9a-f]/g, '')].includes(args.like.newName?.id);
+    const ids = !isListed ? [] : ['AWS KMS chooses the id of its successor, so new-id has no effect'];
     const notes = [...successor.notes, ...ids].map(note);
+    const lost = lostBySuccessor(args.like, successor.creation, kms.account);
+    notes.push(...policyFindings(args.like, lost, args['allow-lost']), ...tagFindings(args.like, successor.creation));
     const gains = gainFindings(useDifferences(args.like, 'successor', successor, args.attributes), args['allow-lost']);
     return [...gains, successorNote(successor.described), ...notes, ...closedKeyNotes(kms)];
   }
@@ -155,7 +165,8 @@ function generating<Own extends Args>(describe: Describe<Own>) {
     async differences(kms: KmsConnection, args: Partial<Own>) {
       if (!isKnown(args)) return [];
       const successor = successorOf(kms, args, describe(kms, args));
-      return [...differencesOf(args.like, successor), ...hashDifferences(args, 'successor', successor.spec)];
+      const lost = lossDifferences(args.like, lostBySuccessor(args.like, successor.creation, kms.account), kms.name);
+      return [...differencesOf(args.like, successor), ...lost, ...hashDifferences(args, 'successor', successor.spec)];
     },
     async expect(kms: KmsConnection, { args }: ActionCall<Own>) {
       const expectation = { kind: 'marker', id: newMark(successorDigest(args.like)) } as const;
@@ -176,9 +187,13 @@ function generating<Own extends Args>(describe: Describe<Own>) {
       forgetPublicKeys(kms);
       const { newKey, violations } = await sendCreateKey(kms, call, creation, own);
       try {
-        // The description has the label as KMS keeps it.
+        // A label that no tag can hold is kept only in the description.
         return done(
-          await resultOf(kms, newKey, labelOf({ KeyId: '', Description: creation.description }, {})),
+          await resultOf(
+            kms,
+            newKey,
+            labelOf({ KeyId: '', Description: creation.description }, ownTags({ ...own, attempt: '' })),
+          ),
           violations,
         );
       } catch (cause) {

@@ -3,7 +3,7 @@
 import type { OtherObject } from '../../../device/adapter.ts';
 import { ObjectsOfKeys } from '../../../device/certificate-owners.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { formsOfKey, formsOfName, formsOfOldest } from '../../../primitives/keys/key-name.ts';
+import { formsOfKey, formsOfName, furtherForms } from '../../../primitives/keys/key-name.ts';
 import { type KeyRecord, labelText } from '../../../primitives/keys/key-record.ts';
 import { suggestion } from '../../../primitives/schema/nearest.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
@@ -29,7 +29,7 @@ export function namedObjects(name: string, { device, keys, all, lone }: Contents
   const certificates = new ObjectsOfKeys(all.filter(isNamed));
   const isNamedKey = (key: KeyRecord): boolean => {
     if (certificates.takenBy(key.locator).length > 0) return true;
-    return key.versionOf === name || fits(formsOfKey(key.locator)) || fits(formsOfOldest(namedKey(key)));
+    return key.versionOf === name || fits(formsOfKey(key.locator)) || fits(furtherForms(namedKey(key)));
   };
   const named = new Set([...keys.filter(isNamedKey), ...lone.filter(isNamed)]);
   if (named.size > MAX_EXPLAINED)

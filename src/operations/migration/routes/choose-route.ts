@@ -10,7 +10,7 @@ import { objectionTo } from '../../../gate/assessment/recorded.ts';
 import { foreseeKey } from '../../../gate/needs/key-itself.ts';
 import { ROUTES, routesBetween } from '../../../playbook/shipped.ts';
 import { replacingStageOf, STAGES } from '../../../playbook/stages.ts';
-import { CURVES, type KeyRecord, locatorName } from '../../../primitives/keys/key-record.ts';
+import { CURVES, hasSettingsToInherit, type KeyRecord, locatorName } from '../../../primitives/keys/key-record.ts';
 import { groupBy } from '../../../primitives/lists-by-key.ts';
 import { viewOf } from '../../../records/ledger/entry.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
@@ -99,7 +99,7 @@ function chooseRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, fact
 function usualRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, facts: Facts): Route {
   const { record, route, reason, refusal } = key;
   if (record.class === 'public') return NOTHING;
-  if (needsAnotherSuccessor(work, key, facts.ledger)) return replacing(key) ?? NOTHING;
+  if (needsAnotherSuccessor(work, key, facts.ledger) || mayLackSettings(work, key)) return replacing(key) ?? NOTHING;
   const planned = moves.size === 0 ? undefined : moves.get(locatorName(record.locator));
   if (planned?.kind === 'move') return planned;
   if (route === 'nothing') return planned ?? completing(work, key, facts) ?? NOTHING;
@@ -163,6 +163,14 @@ function withoutSuccessor({ from, to }: OpenMigration, { refusal }: SurveyedKey,
   const hasDetour = isKind(from, 'vault') && isKind(to, 'kms') && refusal !== undefined;
   return `${whyItStays}; ${hasDetour ? 'migrate it to an HSM first' : `it gets no successor on ${to.name} either`}`;
 }
+
+/** Only a plan shows whether a successor in AWS KMS has the aliases and the rotation that its old key has now. */
+const mayLackSettings = ({ to }: OpenMigration, key: SurveyedKey): boolean =>
+  isKind(to, 'kms') &&
+  hasSettingsToInherit(key.record) &&
+  key.record.versionOf === undefined &&
+  !key.record.exportable &&
+  (key.route === 'nothing' || hasSuccessor(key));
 
 /** The list and the inputs can ask for another successor for a key that has one. */
 function needsAnotherSuccessor(work: OpenMigration, key: SurveyedKey, ledger: Ledger): boolean {

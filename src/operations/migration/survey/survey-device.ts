@@ -13,6 +13,7 @@ import {
 } from '../../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
 import { canReencryptFiles, canRetireKeys } from '../../../device/migration-abilities.ts';
+import { withAliasName } from '../../../device/names/application-name.ts';
 import { onCode } from '../../../device/proof/material.ts';
 import { hasFixedUses, NO_WARNING } from '../../../device/properties/working-key.ts';
 import { Gate } from '../../../gate/gate.ts';
@@ -325,7 +326,8 @@ async function successorsOn(
     if (staying.length === 0) continue;
     const calls = await inParallel(staying, keysAtOnce([source, target]), async (key) => {
       const { id } = await ownIdOf(key, { source, target });
-      return { like: { ...keyRefOf(key, source.settings.name), ...(id && { newName: { id } }) } };
+      const newName = withAliasName(key, id ? { id } : undefined);
+      return { like: { ...keyRefOf(key, source.settings.name), ...(newName && { newName }) } };
     });
     const answers = await target.device.preview(action, calls, null);
     await inParallel(staying.entries(), keysAtOnce([target]), async ([index, old]) => {
