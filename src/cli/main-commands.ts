@@ -181,7 +181,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .description(
       'Takes one step for the keys of the migration that have a copy or a finished successor. 1: they no longer encrypt or sign. 2: they are ' +
         'switched off. 3: after the waiting time and two signatures, they are destroyed. A rollback undoes the first two steps.\n' +
-        'Keys that cannot be switched off need without-switch-off in the migration. Step 2 then records that no application uses them.\n' +
+        'For keys that cannot be switched off, step 2 records the statement "unused", which says that no application uses them.\n' +
         'Without --step, it shows where the keys stand and asks before the next step. Exit code 4 if it waits for something.',
     )
     .addOption(

@@ -107,7 +107,7 @@ export const MIGRATION = object({
   [WITHOUT_SWITCH_OFF]: optional({
     kind: 'boolean',
     description:
-      'true lets retire destroy old keys that cannot be switched off: those of a YubiHSM or of a device with switch-off: false, and PKCS#11 keys that are not modifiable',
+      'false keeps retire away from old keys that cannot be switched off, even with the statement unused; true lets a public key that is not modifiable go on encrypting without that statement',
   }),
   inputs: optional({
     kind: 'map',

@@ -21,11 +21,6 @@ class Operator {
     this.#fixture = fixture;
   }
 
-  acceptWorkingKeys(): void {
-    this.asked.add('working-keys');
-    this.#lines.set('working-keys', 'without-switch-off: true');
-  }
-
   /** Returns the tasks for people. */
   async run(...command: readonly string[]): Promise<Tasks> {
     const inputs = [...this.#inputs].map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
@@ -100,7 +95,6 @@ test.each(
   const named = (await operator.run('migrate', '--dry-run')).flatMap(({ what }) => [what, ...(INCLUDED[what] ?? [])]);
   await operator.finish('migrate');
   expect((await fixture.keyferry('check')).stdout).toContain('source can go');
-  if (from === 'yubihsm') operator.acceptWorkingKeys();
   if (from !== 'vault')
     for (const step of from === 'yubihsm' ? ['2'] : ['1', '2']) await operator.finish('retire', '--step', step);
   expect(operator.asked.size).toBeGreaterThan(0);

@@ -82,8 +82,8 @@ soakTest('the screens of a YubiHSM lead to the cut-over and the retirement, and 
   expect(await screenOf(fixture, 'migrate --yes')).toContain('give migrate --cut-over too');
   fixture.describe(STATED);
   const first = await screenOf(fixture, 'migrate --yes --cut-over');
-  expect(first).toContain('\nwithout-switch-off: true\nThen go on with: keyferry retire --step 2\n');
-  expect(await screenOf(fixture, 'retire --step 2')).toContain('\nwithout-switch-off: true\n');
+  expect(first).toContain('Next: keyferry retire --step 2');
+  expect(await screenOf(fixture, 'retire --step 2')).toContain('unused: ');
 
   expect(first).not.toContain('as before');
   expect(await screenOf(fixture, 'migrate')).toMatch(/^Note: The replaced keys .*as before; see --verbose\)$/m);

@@ -37,6 +37,7 @@ const STEP_2 = 'retire-keys-2-stop-decrypting.yaml';
 const shipped = (name: string): string => readFileSync(new URL(`../../playbooks/${name}`, import.meta.url), 'utf8');
 const REWORDED = WITHOUT_SWITCH_OFF.replace(UNUSED, 'the quarterly job is stopped, says Bert');
 const UNSTATED = WITHOUT_SWITCH_OFF.replace(UNUSED, 'tbd');
+const FORBIDDEN = `without-switch-off: false\n${WITHOUT_SWITCH_OFF}`;
 const LOGINS = 'key.is_login';
 const SIGNERS = [aSigner('billing', SIGNER_ID), aSigner('mail', OTHER_ID)];
 const aMacKey = (label: string, id: number, algorithm: 'hmac-sha256' | 'hmac-sha512', isExportable = true): NewKey => [
@@ -99,7 +100,7 @@ soakTest(
       if (block === undefined) return;
       const lines = block.lines.map((line) =>
         line
-          .replace(/^# (escrow|without-switch-off)/, '$1')
+          .replace(/^# (escrow)/, '$1')
           .replace('DEVICE', 'spare')
           .replace('NAME', 'Anna')
           .replace('stopped on DATE', `stopped on day ${screens.length}`)
@@ -230,21 +231,21 @@ soakGroup('narrow capabilities and domains', () => {
 });
 
 describe('the consent and the statement', () => {
-  test('without the consent, retire changes nothing and names it', async () => {
+  test('with without-switch-off: false, retire changes nothing and names that line', async () => {
     const fixture = await moved();
-    fixture.describe('');
+    fixture.describe(FORBIDDEN);
     const { code, stderr } = await fixture.keyferry('retire', '--step', '2', '--yes');
-    expect([code, stderr]).toEqual([2, expect.stringContaining('without-switch-off: true')]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('without-switch-off: false')]);
     expect((await fixture.migrate(0)).next).toMatch(/^keyferry evidence/);
   });
 
   test('step 1 has nothing to do, and step 2 waits for a real statement', async () => {
     const fixture = await moved();
-    fixture.describe('without-switch-off: true');
+    fixture.describe('');
     expect(await fixture.retire(0, 1)).toMatchObject({ runs: [], standing: { inUse: 0, working: 2 } });
     for (const input of [[], ['-i', 'unused=since DATE, says NAME'], ['-i', 'unused=no']]) {
       const result = await fixture.retire(4, 2, ...input);
-      expect([result.runs, result.openWork?.map(({ what }) => what)]).toEqual([[], ['unused', 'last-statement']]);
+      expect([result.runs, result.openWork?.map(({ what }) => what)]).toEqual([[], ['unused']]);
     }
     expect((await fixture.retire(4, 3, '-i', 'elsewhere=nothing')).runs).toEqual([]);
   });
@@ -318,10 +319,7 @@ describe('the consent and the statement', () => {
 
   test.each(
     everyNth(2, [
-      [
-        'the consent is taken back',
-        (fixture: MigrationFixture) => fixture.describe(WITHOUT_SWITCH_OFF.replace('true', 'false')),
-      ],
+      ['the consent is taken back', (fixture: MigrationFixture) => fixture.describe(FORBIDDEN)],
       ['the statement is removed', (fixture: MigrationFixture) => fixture.describe(UNSTATED)],
       ['step 2 is rolled back', (fixture: MigrationFixture, run: string) => fixture.json(0, 'rollback', run, '--yes')],
     ]),

@@ -1,5 +1,5 @@
 /** The guards of the retirement hold for keys that are switched off, and for keys that are only stated to be unused. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { MigrationFixture, preparedOnce, simulated, waits } from '../support/migration/migration-fixture.ts';
@@ -68,17 +68,18 @@ describe.each([
   });
 });
 
-test('without the consent, retire leaves a key that is not modifiable alone, and takes the others', async () => {
+test('with without-switch-off: false, retire leaves a key that is not modifiable alone, and takes the others', async () => {
   const fixture = new MigrationFixture();
   await generateSecret(fixture, 'fixed', { attributes: { MODIFIABLE: false } });
   await generateSecret(fixture, 'ordinary');
+  fixture.describe('without-switch-off: false');
   await fixture.migrate(0);
   const { openWork, next } = await fixture.retire(4, 1);
   expect([openWork, next]).toMatchObject([[{ what: 'working-keys', objects: ['fixed'] }], 'keyferry retire --step 2']);
   expect(await fixture.labels('source', 'key.encrypt')).toEqual(['fixed']);
 });
 
-test('a device that refuses to switch keys off needs its setting, and then the consent', async () => {
+test('a device that refuses to switch keys off needs its setting, and then the statement', async () => {
   const source = simulated('source', 'luna-classic', ', defects: [fixed-usage]');
   const fixture = new MigrationFixture(source + simulated('target', 'pkcs11'));
   await fixture.fill('payroll', 1);
@@ -92,13 +93,26 @@ test('a device that refuses to switch keys off needs its setting, and then the c
     'devices.yaml',
     readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace('defects', `${setting}, defects`),
   );
-  expect(await fixture.retire(4, 2)).toMatchObject({ runs: [], openWork: [{ what: 'working-keys' }] });
+  expect(await fixture.retire(4, 2)).toMatchObject({
+    runs: [],
+    openWork: [{ what: 'unused' }, { what: 'last-statement' }],
+  });
   fixture.describe(WITHOUT_SWITCH_OFF);
   await fixture.retire(0, 2);
   await fixture.retire(4, 3, '--skip-wait');
   await fixture.sign();
   await fixture.retire(0, 3, '--skip-wait');
   expect(await fixture.labels('source')).toEqual([]);
+});
+
+test('without a migration, the statement alone lets the playbook of step 2 take such a key', async () => {
+  const fixture = new MigrationFixture();
+  rmSync(join(fixture.dir, 'migration.yaml'));
+  await generateSecret(fixture, 'fixed', { attributes: { MODIFIABLE: false } });
+  await fixture.json(0, 'run', 'to-hsm', '-i', 'prefix=', '--yes');
+  const step2 = ['run', 'retire-keys-2-stop-decrypting', '-i', 'prefix=', '--yes'];
+  await fixture.json(3, ...step2);
+  expect(await fixture.json(0, ...step2, '-i', 'unused=confirmed')).toMatchObject({ summary: { migrated: 1 } });
 });
 
 test('nobody is asked to sign for a key that cannot be destroyed', async () => {

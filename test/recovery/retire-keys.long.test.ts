@@ -115,7 +115,7 @@ prepare:
   );
   await fixture.json('run', 'make.yaml', '--yes');
   expect(await reasonsOf(fixture, STOP_ENCRYPTING, '-i', 'prefix=fixed', '-i', 'without_successor=true')).toEqual([
-    expect.stringMatching(/CKA_MODIFIABLE is false.*; keyferry retire takes such a key .* without-switch-off: true/),
+    expect.stringMatching(/CKA_MODIFIABLE is false.*; keyferry retire takes such a key with the statement "unused"/),
   ]);
 });
 

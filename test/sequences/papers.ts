@@ -19,7 +19,7 @@
  * | `edit trust add`, `remove` | a statement under `trust` names all keys of the job, or goes |
  * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
  * | `edit consent add USES`, `remove` | the input `allow_lost` names these uses, or goes |
- * | `edit without-switch-off add`, `remove` | the consent for keys that cannot be switched off comes or goes |
+ * | `edit without-switch-off add`, `remove` | the migration allows or forbids the retirement of keys that cannot be switched off |
  * | `edit unused add`, `remove` | the statement that no application uses these keys comes or goes |
  * | `edit approval add` | the migration asks for a quorum of two |
  * | `edit input NAME [VALUE]` | any other input gets this value, or goes |
@@ -107,7 +107,7 @@ export const newPapers = (): Papers => ({
   trustTicket: 0,
   hasEscrow: false,
   hasApproval: false,
-  isWithoutSwitchOff: false,
+  isWithoutSwitchOff: true,
   isStatedUnused: false,
   otherInputs: new Map(),
   consent: [],
@@ -171,7 +171,7 @@ export function pasteIntoMigration(fixture: Fixture, block: Parameters<typeof pa
   fixture.transcript.push(['paste', ...lines].join('\n    '));
   const migration = parse(text);
   const answers: { unused?: string; elsewhere?: string }[] = [migration.inputs, ...(migration.decisions ?? [])];
-  papers.isWithoutSwitchOff = migration['without-switch-off'] === true;
+  papers.isWithoutSwitchOff = migration['without-switch-off'] !== false;
   papers.isStatedUnused = answers.some(({ unused }) => unused?.startsWith(UNUSED));
   papers.isStated = answers.some(({ elsewhere }) => elsewhere === STATEMENT);
 }
@@ -283,7 +283,7 @@ export function writeMigration(fixture: Fixture, papers: Papers): void {
     to: fixture.nameOf('target'),
     ...(hasEscrow && { escrow: fixture.nameOf('spare') }),
     ...(hasApproval && { approval: { quorum: 2 } }),
-    ...(papers.isWithoutSwitchOff && { 'without-switch-off': true }),
+    ...(!papers.isWithoutSwitchOff && { 'without-switch-off': false }),
     ...lists,
     ...(entries.length > 0 && { decisions: entries.map(entryText) }),
     ...(hasTrust && { trust: [{ keys: onward?.labels ?? fixture.theme.keys.map(labelOf), statement: trust }] }),

@@ -87,7 +87,7 @@ async function look(session: Session, file: string, { log, ...options }: CallCon
 /** Counts the keys that have yet to pass `step`. Keys that cannot be switched off begin with step 2. */
 function keysWithout(step: Step, standing: NonNullable<MigrationDocument['standing']>): number {
   const { inUse, decryptOnly, switchedOff, working = 0, statedUnused } = standing;
-  // Without `without-switch-off`, there is no `statedUnused`, and no step touches the keys in `working`.
+  // With `without-switch-off: false`, there is no `statedUnused`, and no step touches the keys in `working`.
   const due = [inUse, decryptOnly + (statedUnused === undefined ? 0 : working), switchedOff + (statedUnused ?? 0)];
   return due.slice(0, step).reduce((sum, count) => sum + count);
 }

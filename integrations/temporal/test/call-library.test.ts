@@ -28,7 +28,7 @@ test('offers step 2 again after its rollback, also for keys that cannot be switc
   keyferry('simulator', 'fill', 'source', '--type', 'ec-p256', '--count', '2');
   appendFileSync(
     join(folder, 'migration.yaml'),
-    'without-switch-off: true\ninputs: { wrapping_bits: 2048, unused: "all use the new HSM, says Anna Berg" }\n',
+    'inputs: { wrapping_bits: 2048, unused: "all use the new HSM, says Anna Berg" }\n',
   );
   expect(await call({ call: 'migrate', consents: [] })).toMatchObject({ kind: 'finished' });
   expect(await call({ call: 'retire', step: 1 })).toMatchObject({ kind: 'finished' });

@@ -19,7 +19,7 @@ import {
 import { hasUnknownUses } from '../../primitives/keys/unknown-uses.ts';
 import { object, required } from '../../primitives/schema/shape.ts';
 import type { ActionResult, Finding } from '../adapter.ts';
-import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../properties/working-key.ts';
+import { hasFixedUses } from '../properties/working-key.ts';
 import type { ActingConnection } from './acting-device.ts';
 import { ABSENT, actionsOver, ambiguous, applied, block, done, note, routineNote } from './action.ts';
 import { key, permanent } from './arguments.ts';
@@ -92,7 +92,7 @@ const UNKNOWN_USES =
 
 function whyFixed({ isOnFixedDevice }: KeyRecord): string {
   const cause = isOnFixedDevice ? 'its device has switch-off: false' : 'CKA_MODIFIABLE is false';
-  return `its usage can never be changed (${cause}); keyferry retire takes such a key if the migration says ${WITHOUT_SWITCH_OFF}: true`;
+  return `its usage can never be changed (${cause}); keyferry retire takes such a key with the statement "unused"`;
 }
 
 function stopUsing<Connection extends ActingConnection>(

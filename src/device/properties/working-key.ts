@@ -4,7 +4,7 @@
  */
 import { type KeyRecord, usesIn } from '../../primitives/keys/key-record.ts';
 
-/** The field of `migration.yaml` that lets `retire` destroy working keys. */
+/** The field of `migration.yaml` that keeps `retire` away from working keys if it is false. */
 export const WITHOUT_SWITCH_OFF = 'without-switch-off';
 
 /** A key without any use counts as switched off already. */

@@ -1,6 +1,7 @@
 /** Decides which step of the retirement an old key needs next, and when the waiting time before step 3 ends. */
 
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { readsData } from '../../primitives/keys/data-readers.ts';
 import { DECRYPTING, ENCRYPTING, type Usage } from '../../primitives/keys/key-record.ts';
 import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
 import type { SwitchOff } from '../../records/ledger/facts.ts';
@@ -116,6 +117,15 @@ function earlierStatementsIn(ledger: Ledger): ReadonlyMap<string, Moment> {
   }
   EARLIER_STATEMENTS.set(ledger, first);
   return first;
+}
+
+/**
+ * True if step 3 takes the key without the statement `elsewhere`. A key that nobody has seen signing was switched off
+ * before these records began, and may have decrypted.
+ */
+export function onlySigns(ledger: Ledger, key: Parameters<Ledger['find']>[0]): boolean {
+  const entry = ledger.find(key);
+  return entry?.everUses.includes('sign') === true && !readsData(entry, entry.everUses);
 }
 
 const isWaiting = (entry: KeyEntry | undefined): boolean => outOfService(entry)?.isMisdated === false;

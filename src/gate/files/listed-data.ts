@@ -4,8 +4,9 @@ import { requireFiles } from '../../device/built-in/built-ins.ts';
 import { hasRecordedName } from '../../device/built-in/file-record.ts';
 import type { FileHistory, ManifestRows } from '../../device/built-in/file-states.ts';
 import { inOrder } from '../../device/in-parallel.ts';
+import { readsData } from '../../primitives/keys/data-readers.ts';
 import { formsOfKey, formsOfName } from '../../primitives/keys/key-name.ts';
-import { canReadData, type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
+import { type KeyRecord, type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { ListedFile } from '../../records/ledger/listed-files.ts';
 import { rollbacksOf, switchingRuns } from '../../records/ledger/way-back.ts';
@@ -90,7 +91,7 @@ export class ListedData {
   async readersWithout(old: OldKey, copies: AsyncIterable<Copy> | null): Promise<FilesAnswer> {
     const { ledger } = this.#context;
     const { locator } = old.record;
-    const isReading = canReadData(locator.class, old.uses) && ledger.isCounted(locator);
+    const isReading = readsData(old.record, old.uses) && ledger.isCounted(locator);
     const manifests = isReading ? ledger.manifestsOf(locator.serial) : [];
     for (const { problem } of manifests)
       if (problem !== null)

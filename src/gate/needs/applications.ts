@@ -8,8 +8,9 @@
 import { oldKeyHas, saltBytes } from '../../device/proof/material.ts';
 import { WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
 import { whyNoStatement } from '../../playbook/answers/statement.ts';
+import { readsData } from '../../primitives/keys/data-readers.ts';
 import { FINGERPRINT_METHODS } from '../../primitives/keys/fingerprint.ts';
-import { canReadData, shownName } from '../../primitives/keys/key-record.ts';
+import { shownName } from '../../primitives/keys/key-record.ts';
 import type { UnusedStatement } from '../../records/ledger/facts.ts';
 import { outOfService } from '../../records/ledger/out-of-service.ts';
 import { type Answer, met, notConcerned, open } from '../answers.ts';
@@ -19,7 +20,7 @@ import { encryptingPublicKeys } from '../retirement/encrypting-public-keys.ts';
 import { reversedDirection, useOfCopies } from '../substitutes/used-copies.ts';
 import { unlistedData } from './unlisted-data.ts';
 
-const NO_CONSENT = `it cannot be switched off, and no migration of its device says ${WITHOUT_SWITCH_OFF}: true`;
+const NO_CONSENT = `it cannot be switched off, and its migration cannot be read, or says ${WITHOUT_SWITCH_OFF}: false`;
 const UNIDENTIFIED = 'it cannot be switched off, and keyferry cannot identify it by its material';
 const AGAIN = 'take step 2 of the retirement again, which starts a new waiting time';
 const REMOVED = `the statement "unused" was removed from its migration; write a new one, and ${AGAIN}`;
@@ -27,7 +28,7 @@ const TAKE_STEP_1 =
   'first switch that off with keyferry retire --step 1, or with the playbook of step 1 and -i with_public_keys=true';
 const FIXED_PUBLIC_KEY =
   'that cannot be switched off, so delete the public key with the tool of the device, ' +
-  `or accept the risk with ${WITHOUT_SWITCH_OFF}: true in the migration`;
+  'or say in the statement "unused" of the migration that no application uses it';
 
 export async function applications(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {
   return atRisk.what === 'copy' ? await useOfCopies(atRisk) : (reversedDirection(atRisk) ?? (await useOfKey(atRisk)));
@@ -53,9 +54,9 @@ async function askPublicKeys(key: KeyAtRisk): Promise<Answer | undefined> {
   // Somebody who destroys a working key without a successor has given up its data.
   const isRetiring = substitute.kind !== 'none' || outOfService(old.entry) !== undefined;
   if (!(question.loss === 'key' ? isRetiring : question.endsDecryption)) return undefined;
-  if (isUnseen(key) || !canReadData(old.record.class, old.uses)) return undefined;
+  if (isUnseen(key) || !readsData(old.record, old.uses)) return undefined;
   const halves = await encryptingPublicKeys(own, old.record, context.options.salt);
-  const half = halves.find(({ isFixed }) => !isFixed || !hasConsent(key));
+  const half = halves.find(({ isFixed }) => !isFixed || !isPublicKeyUnused(key));
   if (half === undefined) return undefined;
   const data = await unlistedData(key);
   if (data.state === 'met' && data.proof.kind !== 'statement') return undefined;
@@ -68,8 +69,23 @@ async function askLog(key: KeyAtRisk, stated: UnusedStatement | undefined): Prom
   return await (await import('../retirement/logged-use.ts')).answerOfLog(key, stated);
 }
 
-const hasConsent = ({ context, old }: KeyAtRisk): boolean =>
-  context.ledger.consentsOf(old.record.locator.serial).some(({ isWithoutSwitchOff }) => isWithoutSwitchOff);
+function isPublicKeyUnused({ context: { ledger }, old }: KeyAtRisk): boolean {
+  return ledger
+    .consentsOf(old.record.locator.serial)
+    .some(
+      (choices) =>
+        choices.acceptsFixedPublicKeys ||
+        (choices.isWithoutSwitchOff && ledger.statements.of('unused', old.record, choices) !== undefined),
+    );
+}
+
+/** The statement is enough, unless a migration forbids this way. One that cannot be read may do so. */
+function hasConsent({ context: { ledger }, old }: KeyAtRisk): boolean {
+  const { serial } = old.record.locator;
+  if (ledger.migrationsOf(serial).length === 0) return true;
+  const consents = ledger.consentsOf(serial);
+  return consents.length > 0 && consents.every(({ isWithoutSwitchOff }) => isWithoutSwitchOff);
+}
 
 async function mayBeStated(key: KeyAtRisk, text: string): Promise<Answer> {
   const { old, stays } = key;

@@ -6,7 +6,8 @@
 import { carriesKeys } from '../../device/abilities.ts';
 import { changesFormat, conventionsOf, RSA_PADDINGS } from '../../device/conventions.ts';
 import { canSwitchOffKeys, readsOnlyOwnFormat } from '../../device/migration-abilities.ts';
-import { canReadData, type Usage, usesIn } from '../../primitives/keys/key-record.ts';
+import { readsData } from '../../primitives/keys/data-readers.ts';
+import { type Usage, usesIn } from '../../primitives/keys/key-record.ts';
 import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
@@ -60,7 +61,7 @@ function hasOlderStatement({ context: { ledger }, question, old }: KeyAtRisk): b
 }
 
 function ofDiscardedKey(key: KeyAtRisk): Answer {
-  if (!canReadData(key.old.record.class, key.old.uses)) return notConcerned('cannot-decrypt');
+  if (!readsData(key.old.record, key.old.uses)) return notConcerned('cannot-decrypt');
   const statement = statementFor(key);
   if (statement !== null) return met(key.stays.statement(statement));
   const code = hasOlderStatement(key) ? 'older-statement' : 'no-statement';
@@ -70,7 +71,7 @@ function ofDiscardedKey(key: KeyAtRisk): Answer {
 
 /** A row under `leave` accepts a copy that nothing has compared, but does not show that the copy decrypts. */
 function ofUncomparedKey(key: KeyAtRisk): Answer {
-  if (!canReadData(key.old.record.class, key.old.uses)) return notConcerned('cannot-decrypt');
+  if (!readsData(key.old.record, key.old.uses)) return notConcerned('cannot-decrypt');
   const statement = statementFor(key);
   if (statement !== null) return met(key.stays.statement(statement));
   const way = hasOlderStatement(key)
@@ -88,7 +89,7 @@ function ofReplacedKey(key: KeyAtRisk): Answer {
   const { ledger } = key.context;
   const { record, entry, uses } = key.old;
   const isWaiting = entry !== undefined && awaitsCutOver(ledger, entry, record.versions);
-  if (!canReadData(record.class, uses))
+  if (!readsData(record, uses))
     return isWaiting ? openData('rotated-since-replacement') : notConcerned('cannot-decrypt');
   const statement = statementFor(key);
   if (statement === null) return openData(hasOlderStatement(key) ? 'older-statement' : 'no-statement');
@@ -115,7 +116,7 @@ function isSwitchedOffByOthers({ entry, bound }: OldKey): boolean {
 
 async function ofMovedKey(key: KeyAtRisk, substitute: FoundSubstitute, copy: CopyDescription): Promise<Answer> {
   const { context, stays, old } = key;
-  if (!canReadData(old.record.class, old.uses)) return notConcerned('cannot-decrypt');
+  if (!readsData(old.record, old.uses)) return notConcerned('cannot-decrypt');
   const format = await copy.format();
   if (format.state === 'unknown') return withoutData(key, copy, format);
   const reading = old.uses.includes('decrypt') ? 'decrypt' : 'unwrap';
@@ -261,7 +262,7 @@ export function awaitsCutOver(ledger: Ledger, entry: KeyEntry, versions = entry.
   // A plain run of commit-data records no version, so any later version may be newer than that cut-over.
   const confirmed = entry.cutOverVersion ?? entry.replacedVersion;
   if (confirmed !== undefined && versions !== undefined && versions.latest > confirmed) return true;
-  if (!canReadData(locator.class, uses)) return false;
+  if (!readsData(entry, uses)) return false;
   const files = ledger.filesOf(entry);
   return files.length === 0 || files.some(({ place }) => place !== 'in-place');
 }
@@ -271,7 +272,7 @@ function oldDataOf(key: Dossier): (OldData & { readonly lacksCutOver: boolean })
   const { ledger, ledgerEntry: own } = key;
   // All versions of a key share one successor, which the ledger has under the oldest version.
   const entry = own && key.arrival === 'replaced' ? (ledger.oldestOf(own) ?? own) : undefined;
-  if (entry?.arrival?.kind !== 'successor' || !canReadData(entry.locator.class, everUsesOf(key))) return null;
+  if (entry?.arrival?.kind !== 'successor' || !readsData(entry, everUsesOf(key))) return null;
   const [files, elsewhere] = [ledger.filesOf(entry), ledger.statementOf(entry)];
   return { files, elsewhere, lacksCutOver: awaitsCutOver(ledger, entry) };
 }
@@ -291,7 +292,7 @@ export function foreseeData(key: Dossier, prospect?: Prospect): Forecast {
   if (!key.isReplaced) return foreseeFormat(key, prospect);
   const finding = openDataOf(key) === null ? undefined : 'open-data';
   const { ledger, view } = key;
-  if (prospect === undefined || !canReadData(view.locator.class, everUsesOf(key))) return { finding };
+  if (prospect === undefined || !readsData(view, everUsesOf(key))) return { finding };
   const data = oldDataOf(key) ?? {
     elsewhere: ledger.statementOf(view),
     lacksCutOver: !canSwitchOffKeys(prospect.from),
@@ -301,7 +302,7 @@ export function foreseeData(key: Dossier, prospect?: Prospect): Forecast {
 
 /** For a key that will be destroyed without a copy. */
 export const lacksDataStatement = (key: Dossier): boolean =>
-  canReadData(key.view.locator.class, everUsesOf(key)) && key.ledger.statementOf(key.view) === null;
+  readsData(key.view, everUsesOf(key)) && key.ledger.statementOf(key.view) === null;
 
 function foreseeFormat(key: Dossier, prospect: Prospect | undefined): Forecast {
   const { ledger, view, ledgerEntry: entry } = key;

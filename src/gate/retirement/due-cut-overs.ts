@@ -1,5 +1,5 @@
 /** Finds the replaced keys whose applications a cut-over declares to have changed to the successors. */
-import { canReadData } from '../../primitives/keys/key-record.ts';
+import { readsData } from '../../primitives/keys/data-readers.ts';
 import type { KeyEntry } from '../../records/ledger/entry.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { RecordLine } from '../../records/ledger/records.ts';
@@ -32,7 +32,7 @@ function lineOf(key: KeyEntry, latestVersion: number | undefined, ledger: Ledger
   const { locator, kind, kcv, exportable, uses, versions, arrival } = key;
   if (arrival?.kind !== 'successor') return null;
   const isRotated = (latestVersion ?? 0) > (key.replacedVersion ?? Number.POSITIVE_INFINITY);
-  if (!canReadData(locator.class, uses) && !isRotated) return null;
+  if (!readsData(key, uses) && !isRotated) return null;
   const files = ledger.filesOf(key);
   if (files.some(({ place }) => place !== 'in-place')) return null;
   if (!awaitsCutOver(ledger, key) && latestVersion === key.cutOverVersion) return null;

@@ -146,10 +146,10 @@ function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): voi
       `keyferry cannot switch off the keys of a ${from.adapter} device, so they go on working`,
       'If keyferry check says that the device can go, delete the keys with the tools of the device.',
     );
-  if (!canSwitchOffKeys(from) && work.migration[WITHOUT_SWITCH_OFF] !== true)
+  if (!canSwitchOffKeys(from) && work.migration[WITHOUT_SWITCH_OFF] === false)
     throw refuse(
       `keyferry cannot switch off the keys of a ${from.adapter} device, so ${NO_WARNING}`,
-      `To accept that risk, add this line to ${work.migration.file}:\n${WITHOUT_SWITCH_OFF}: true`,
+      `To accept that risk, remove "${WITHOUT_SWITCH_OFF}: false" from ${work.migration.file}.`,
     );
   if (skipWait && from.driver !== 'simulated')
     throw refuse(`${from.name} is not simulated, so the waiting time cannot be skipped`, 'Leave out --skip-wait.');

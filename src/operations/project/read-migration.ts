@@ -313,7 +313,8 @@ async function choicesOf(
       const usual = defaultWaitingDays(migration, given.folder);
       return usual !== undefined && hasWaitingTime ? waitingDays : usual?.days;
     },
-    isWithoutSwitchOff: migration[WITHOUT_SWITCH_OFF] === true,
+    isWithoutSwitchOff: migration[WITHOUT_SWITCH_OFF] !== false,
+    acceptsFixedPublicKeys: migration[WITHOUT_SWITCH_OFF] === true,
     unused: asStatement(inputs.unused, 'unused'),
     quorum: approval?.quorum ?? 0,
     waves,

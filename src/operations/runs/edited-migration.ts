@@ -5,6 +5,7 @@
  */
 
 import { retiredAt, whyOtherFate } from '../../gate/assessment/recorded.ts';
+import { onlySigns } from '../../gate/assessment/retirement.ts';
 import { DAY_MS } from '../../gate/retirement/waiting-time.ts';
 import { storedListing } from '../../plan/saved/plan-again.ts';
 import { lossOf } from '../../plan/steps/gated-steps.ts';
@@ -147,7 +148,7 @@ export function whyNotRetired(
     const isKept = ledger.statements.ownOf('elsewhere', key, choices) === own;
     return isKept ? null : 'its statement "elsewhere" has changed since this run was planned';
   }
-  if (choices.statement === signed) return null;
+  if (choices.statement === signed || onlySigns(ledger, key)) return null;
   if (choices.statement === undefined) return `the statement "elsewhere" is no longer in ${file}`;
   return `the statement "elsewhere" in ${file} has changed since this run was planned`;
 }

@@ -324,10 +324,9 @@ function evidence({ known, migration: { file, fileOption, from, choices }, settl
     );
   if (canRetireKeys(from) && !isRetired && settled.length > 0)
     before.push(
-      `The old keys are not retired. To let keyferry destroy them first, add this line to ${file}:`,
-      `${WITHOUT_SWITCH_OFF}: true`,
+      `The old keys are not retired. To let keyferry destroy them first, remove "${WITHOUT_SWITCH_OFF}: false" from ${file}.`,
       `Then go on with: keyferry retire --step 2${fileOption}`,
-      `Without that line, they stay on ${from.name}, and only the evidence is left.`,
+      `With that line, they stay on ${from.name}, and only the evidence is left.`,
     );
   if (!existsSync(key)) before.push(`Name your key for the evidence, or create one: ${NEW_KEY} ${quotedPath(key)}`);
   return { command: `evidence --all --key ${quotedPath(key)} --out ${quotedPath(unusedName(usual))}`, before };

@@ -1,6 +1,8 @@
 /** Lists the tasks for the keys of one team, each with the step of the migration that waits for it. */
+
 import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
 import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
+import { onlySigns } from '../../gate/assessment/retirement.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { shownName } from '../../primitives/keys/key-record.ts';
 import { isChosen } from './open-objects.ts';
@@ -81,7 +83,7 @@ function keysWithoutStatement(
     const { locator } = key.view;
     const isToRetire = locator.serial === old?.device.serial && !key.isDestroyed && key.decision === undefined;
     if (!isToRetire || !isChosen(key, migration) || asked.has(`${locator.id}/${locator.label}`)) return false;
-    return key.ledger.statementOf(key.view) === null;
+    return key.ledger.statementOf(key.view) === null && !onlySigns(key.ledger, key.view);
   });
 }
 

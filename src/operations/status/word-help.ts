@@ -172,8 +172,8 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   ),
   'without-switch-off': field(
     RETIRE,
-    'It lets retire destroy keys that keyferry cannot switch off first. Such keys work until they are destroyed, so step 2 needs the statement "unused".',
-    'without-switch-off: true',
+    'With false, retire leaves the keys alone that keyferry cannot switch off. Otherwise step 2 takes them with the statement "unused".',
+    'without-switch-off: false',
   ),
   'allow-changed': input(
     SUCCESSORS,

@@ -61,9 +61,11 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly hasWaitingTime: boolean;
   /** The days that a new run of step 3 would wait. Undefined if its playbook does not say that in the usual way. */
   readonly daysOfStep3: number | undefined;
-  /** True if `retire` may destroy keys that cannot be switched off. */
+  /** False if the migration forbids `retire` to take keys that cannot be switched off, even with their statement. */
   readonly isWithoutSwitchOff: boolean;
-  /** The statement that no application uses those keys any more. */
+  /** True if a public key that cannot be switched off needs no statement, although it goes on encrypting. */
+  readonly acceptsFixedPublicKeys?: boolean;
+  /** The statement that no application uses the keys that cannot be switched off. */
   readonly unused: string | undefined;
   /** The number of signatures that each run needs, or 0. */
   readonly quorum: number;

@@ -62,15 +62,14 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
   };
   fixture.write('keys.csv', 'label,new-id\ndata,\narchive,\norders,\nsigner,01\nmail,\n');
   const inputs = '  subject: "CN={label}"\n  wrapping_bits: 2048';
-  fixture.describe(`${LISTS}${WITHOUT_SWITCH_OFF.replace('without-switch-off: true\n', '')}\n${inputs}`);
+  fixture.describe(`${LISTS}without-switch-off: false\n${WITHOUT_SWITCH_OFF}\n${inputs}`);
 
   const warning = /cannot switch off 3 keys \(archive, data, signer\) on "?source"?, so no failing application/;
   expect((await fixture.keyferry('survey')).stdout).toMatch(warning);
   expect((await fixture.keyferry('migrate', '--dry-run')).stdout).toMatch(warning);
   await fixture.migrate(0);
 
-  const blocked = await fixture.retire(3, 1);
-  expect([blocked.runs, blocked.edit?.lines]).toEqual([[], ['# without-switch-off: true']]);
+  expect((await fixture.retire(3, 1)).runs).toEqual([]);
   const plain = await fixture.keyferry(
     'run',
     'retire-keys-2-stop-decrypting',
@@ -80,7 +79,7 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
     'unused=nobody, says Bert',
     '--yes',
   );
-  expect([plain.code, plain.stdout + plain.stderr]).toEqual([3, expect.stringContaining('without-switch-off: true')]);
+  expect([plain.code, plain.stdout + plain.stderr]).toEqual([3, expect.stringContaining('without-switch-off: false')]);
 
   fixture.describe(`${LISTS}${WITHOUT_SWITCH_OFF}\n${inputs}`);
   expect((await fixture.retire(0, 1)).stages).toMatchObject([{ summary: { move: 2, block: 0 } }]);

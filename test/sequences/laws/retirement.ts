@@ -78,7 +78,7 @@ class Retirement {
     if (block !== undefined) {
       pasteIntoMigration(this.#referee.fixture, block);
       this.#referee.noteAccident();
-    } else if (/add this line to \S+:\swithout-switch-off: true/.test(screen))
+    } else if (/remove\s"without-switch-off:\sfalse"/.test(screen))
       await this.#player.continue(this.#referee, ['edit without-switch-off add']);
     else return false;
     this.#options.onStep?.('paste');

@@ -74,7 +74,7 @@ export function writePapers({ fixture, facts, hasKms }: World): void {
     migration: 'job',
     from: 'source',
     to: 'target',
-    ...(hasKms && { escrow: 'spare', 'without-switch-off': true }),
+    ...(hasKms && { escrow: 'spare' }),
     ...(rows && { keys: 'keys.csv' }),
     ...(left.length > 0 && { leave: 'leave.csv' }),
     ...(file && { data: MANIFEST }),

@@ -9,8 +9,7 @@ import { DeviceClient, loginAs, type Wanted, withId } from './yubihsm-device-cli
 export const UNUSED = 'every application uses the new device, says Bert';
 
 /** The lines of migration.yaml with which `retire` takes such keys to their end. */
-export const WITHOUT_SWITCH_OFF = `without-switch-off: true
-inputs:
+export const WITHOUT_SWITCH_OFF = `inputs:
   elsewhere: "nothing, says Anna"
   unused: "${UNUSED}"`;
 

@@ -1,6 +1,7 @@
 /** Gives the keys of a step of the retirement their decisions, so that the plan and its approvers have them. */
 
 import { assess } from '../../../gate/assessment/assessed-key.ts';
+import { onlySigns } from '../../../gate/assessment/retirement.ts';
 import { KIND_NAMES } from '../../../playbook/answers/decision-kinds.ts';
 import { namesAndMore } from '../../../primitives/encoding/wording.ts';
 import { keptName } from '../../../primitives/keys/compact-record.ts';
@@ -21,17 +22,20 @@ interface StatedKeys extends Pick<Stage, 'input'> {
   readonly unstated: readonly KeyView[];
 }
 
-/** For step 3. Takes all keys if a statement covers the whole migration. */
+/** For step 3. Takes all keys if a statement covers the whole migration. A key that can only sign needs none. */
 export function statedKeys(keys: readonly KeyView[], { ledger, migration: { choices } }: Context): StatedKeys {
   if (choices.inputs.elsewhere && choices.statement !== undefined) return { keys, unstated: [] };
   const byStatement = groupBy(keys, (key) => ledger.statements.ownOf('elsewhere', key, choices));
-  const unstated = byStatement.get(undefined) ?? [];
+  const others = groupBy(byStatement.get(undefined) ?? [], (key) => onlySigns(ledger, key));
+  const signers = others.get(true) ?? [];
   byStatement.delete(undefined);
   const quotes = [...byStatement.keys()].map((text) => `"${text}"`);
+  const which = signers.length === 0 ? 'each key' : 'each key that can do more than sign';
+  const stated = `${which} has its own statement: ${namesAndMore(quotes, QUOTED_STATEMENTS)}`;
   return {
-    keys: [...byStatement.values()].flat(),
-    unstated,
-    input: { elsewhere: `each key has its own statement: ${namesAndMore(quotes, QUOTED_STATEMENTS)}` },
+    keys: [...[...byStatement.values()].flat(), ...signers],
+    unstated: others.get(false) ?? [],
+    input: { elsewhere: quotes.length === 0 ? 'no statement is needed, because these keys can only sign' : stated },
   };
 }
 

@@ -12,7 +12,8 @@ import { openDataOf } from '../../../gate/needs/unlisted-data.ts';
 import type { ShippedName } from '../../../playbook/shipped.ts';
 import { replacingStageOf, STAGES } from '../../../playbook/stages.ts';
 import { compareNames } from '../../../primitives/encoding/wording.ts';
-import { canReadData, type KeyRecord, keyKind, locatorName, usesIn } from '../../../primitives/keys/key-record.ts';
+import { readsData } from '../../../primitives/keys/data-readers.ts';
+import { type KeyRecord, keyKind, locatorName, usesIn } from '../../../primitives/keys/key-record.ts';
 import { hasUnknownUses } from '../../../primitives/keys/unknown-uses.ts';
 import { viewOf } from '../../../records/ledger/entry.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
@@ -251,8 +252,7 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
       // Without a run that replaced the key, nobody knows about its data.
       const key = arrivedKey(record, ledger);
       const isDone = key !== undefined && openDataOf(key) === null;
-      if (isDone || !canReadData(record.class, usesIn(record.attributes)))
-        return { route: 'nothing', reason, to: name };
+      if (isDone || !readsData(record, usesIn(record.attributes))) return { route: 'nothing', reason, to: name };
       return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: STAGES.data.playbook };
     }
     if (successor?.state === 'certified-elsewhere') {
