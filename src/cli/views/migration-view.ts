@@ -190,9 +190,9 @@ function mergedNotes(sentences: readonly string[], stages: readonly StageDocumen
 }
 
 /** If several stages have such sentences, each names its playbook, because the stages have different keys. */
-function differenceLines(stages: readonly StageDocument[], isShort: boolean): string[] {
+function differenceLines(stages: readonly StageDocument[], isVerbose: boolean): string[] {
   const differing = stages
-    .map((stage) => ({ playbook: stage.playbook, sentences: (isShort ? stage.notable : stage).differences }))
+    .map((stage) => ({ playbook: stage.playbook, sentences: (isVerbose ? stage : stage.notable).differences }))
     .filter(({ sentences }) => sentences.length > 0);
   const lines = differing.flatMap(({ playbook, sentences }) =>
     sentences.map((sentence) => ({ sentence, end: differing.length > 1 ? ` (${playbook})` : '' })),
@@ -211,7 +211,7 @@ export async function showMigrationPlan(
   const final = (plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone)).map(
     (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(sentence)}`,
   );
-  const differences = differenceLines(working, isShort);
+  const differences = differenceLines(working, options.verbose === true);
   const copiesObjects = plan.stages.some(({ stage }) => stage === 'objects');
   const notes = working.flatMap((stage) =>
     stage.isLater && !isConverting(stage.stage)

@@ -41,7 +41,10 @@ export interface PlanViewOptions {
   readonly json: boolean;
   /** If true, shows all items. If false, shows only the first blocked and moving items, and counts the others. */
   readonly items: boolean;
-  /** If false, a terminal gets only what the answer depends on. Files and pipes always get the whole plan. */
+  /**
+   * If false, a terminal gets only what the answer depends on. Files and pipes get the whole plan, except
+   * the differences without an effect.
+   */
   readonly verbose?: boolean;
 }
 
@@ -49,7 +52,7 @@ export async function printPlan(screen: Screen, plan: Plan, options: PlanViewOpt
   if (options.json) return await screen.json(planJson(plan));
   const isShort = screen.width !== null && options.verbose !== true && !options.items;
   if (isShort) await screen.result(shortPlan(plan, screen.styles).join('\n'));
-  else await showWholePlan(screen, plan, options.items);
+  else await showWholePlan(screen, plan, options);
   await showMissingApprovers(screen, approverShortage(plan.head));
 }
 
@@ -61,7 +64,11 @@ const SHOWN_REASONS = 8;
 const SHORT_REASONS = 4;
 
 /** The summary comes last, because the question whether to run the plan follows it. */
-async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: boolean): Promise<void> {
+async function showWholePlan(
+  screen: Screen,
+  { head, items }: Plan,
+  { items: allItems, verbose }: PlanViewOptions,
+): Promise<void> {
   const { styles } = screen;
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
   const nouns = `${noun}s`;
@@ -89,7 +96,7 @@ async function showWholePlan(screen: Screen, { head, items }: Plan, allItems: bo
     ]),
     ...section('Effects:', effectLines(head.effects), styles),
     ...noteLines(head, styles),
-    ...section(DIFF_TITLE, differenceSentences(head.differences), styles),
+    ...section(DIFF_TITLE, verbose ? differenceSentences(head.differences) : notableDifferences(head), styles),
   ]);
   await showItems(screen, styles.red(`Blocked ${nouns}:`), of('block'), allItems);
   const verbs = verbsOf(head);

@@ -8,7 +8,7 @@ import { count, keys, time } from '../../primitives/encoding/quantities.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { keyKind } from '../../primitives/keys/key-record.ts';
 import { splitWarnings } from '../../records/plans/causes.ts';
-import { differenceSentences } from '../../records/plans/difference-sentences.ts';
+import { differenceSentences, hasEffect } from '../../records/plans/difference-sentences.ts';
 import { effectLines, effectsOfItem } from '../../records/plans/effects.ts';
 import {
   mechanismSentences,
@@ -141,7 +141,9 @@ export async function* planPage(plan: Plan): AsyncIterable<string> {
   const { isDeleted, text: fate } = sourceFate(head);
   const ofSource = summary.move === 0 || items[0]?.source.kind !== 'key' || fate === null ? [] : [fate];
   const [openData, others] = splitWarnings(head, 'open-data');
-  const differences = differenceSentences(head.differences).map((sentence) => `Difference: ${sentence}`);
+  const differences = differenceSentences(head.differences?.filter(hasEffect)).map(
+    (sentence) => `Difference: ${sentence}`,
+  );
   const notes = [
     ...(isDeleted ? [] : ofSource),
     ...mechanismSentences(head),

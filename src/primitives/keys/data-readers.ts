@@ -8,5 +8,5 @@ type Key = Pick<KeyRecord, 'class' | 'type' | 'algorithm'> | { readonly locator:
 /** False for a private key that can only sign. Uses that no mechanism of its type performs do not count. */
 export function readsData(key: Key, uses: readonly Usage[]): boolean {
   const typed = 'kind' in key ? { class: key.locator.class, type: key.locator.type, algorithm: key.kind } : key;
-  return canReadData(typed.class, neededUses(typed, uses, 'successor'));
+  return canReadData(typed.class, neededUses(typed, uses));
 }

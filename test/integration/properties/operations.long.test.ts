@@ -149,14 +149,15 @@ test.each(everyNth(2, ROWS))(
   'on $target, each $kind differs as the plan says, with the decision extractable: "$choice"',
   async ({ target, kind, choice }) => {
     const [source, other] = [newToken('source'), await newTarget(target)];
-    const keys = KEYS.filter(({ isReadable }) => kind === 'copy' || !isReadable);
+    // A non-exportable key that only encrypts waits for a disposition.
+    const keys = KEYS.filter(({ label, isReadable }) => kind === 'copy' || !(isReadable || label === 'intake'));
     await onSoftHsm(source.token, async (module, session) => {
       for (const key of keys) await create(module, session, key, kind === 'copy');
     });
     const fixture = new MigrationFixture(source.entry + other.entry, { ...source.env, ...other.env });
     const decisions = choice === '' ? [] : [{ keys: keys.map(({ label }) => label), extractable: choice === 'true' }];
     // The input must not reach a successor.
-    const inputs = { subject: 'CN={label}', ...(kind === 'successor' && { extractable: true }) };
+    const inputs = { ...(kind === 'successor' && { extractable: true }) };
     const describe = (allowed: string) =>
       fixture.describe(
         `inputs: ${JSON.stringify({ ...inputs, allow_lost: allowed })}\ndecisions: ${JSON.stringify(decisions)}`,
@@ -212,5 +213,5 @@ test('exportable keys with the defaults of the usual tools move between two toke
   const plan = await fixture.migrate(0);
   expect(plan.stages.flatMap(({ summary }) => summary.move)).toEqual([4]);
   expect(plan.stages.flatMap(({ diff }) => diff).filter(({ effect }) => effect !== 'none')).toEqual([]);
-  expect(plan.cannotBeUndone).toEqual([]);
+  expect(plan.stages.flatMap(({ cannotBeUndone }) => cannotBeUndone)).toEqual([]);
 });
