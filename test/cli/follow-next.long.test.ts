@@ -152,7 +152,11 @@ test('from a YubiHSM to KMS, with an escrow and a key that passes in plaintext',
   const followed = await newcomer.follow(nextOf((await fixture.keyferry('plan')).stdout), (screen) => {
     expect(nextOf(screen)).not.toContain('retire');
     if (screen.includes('under "escrow"'))
-      newcomer.edit('migration.yaml', '# escrow:', 'inputs: { wrapping_bits: 2048 }\nescrow:');
+      newcomer.edit(
+        'migration.yaml',
+        '# escrow:',
+        'without-switch-off: false\ninputs: { wrapping_bits: 2048 }\nescrow:',
+      );
   });
   expect(followed).toEqual(['migrate --wave 1', 'migrate --wave 1', 'migrate --wave 2 --allow-plaintext']);
   const { stdout } = await fixture.keyferry('report', '--all', '--format', 'mapping');

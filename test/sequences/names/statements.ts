@@ -74,5 +74,6 @@ export function hasStatement(world: World, old: OldKey): boolean {
 /** Says why the words of the operator forbid the destruction of this key. */
 export function whyUnstated(world: World, old: OldKey): string | null {
   if (isLeft(world, old) && mayBeLeft(world, old)) return 'it is left behind';
-  return hasStatement(world, old) ? null : 'no statement about other data is about it';
+  // The pairs of this search can only sign.
+  return isPair(old) || hasStatement(world, old) ? null : 'no statement about other data is about it';
 }
