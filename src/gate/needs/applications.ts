@@ -82,9 +82,9 @@ function isPublicKeyUnused({ context: { ledger }, old }: KeyAtRisk): boolean {
 /** The statement is enough, unless a migration forbids this way. One that cannot be read may do so. */
 function hasConsent({ context: { ledger }, old }: KeyAtRisk): boolean {
   const { serial } = old.record.locator;
-  if (ledger.migrationsOf(serial).length === 0) return true;
   const consents = ledger.consentsOf(serial);
-  return consents.length > 0 && consents.every(({ isWithoutSwitchOff }) => isWithoutSwitchOff);
+  if (consents.length === 0) return ledger.migrationsOf(serial).length === 0;
+  return consents.every(({ isWithoutSwitchOff }) => isWithoutSwitchOff);
 }
 
 async function mayBeStated(key: KeyAtRisk, text: string): Promise<Answer> {
