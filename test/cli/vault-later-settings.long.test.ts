@@ -21,6 +21,13 @@ test('a version that the owner withdraws after the move keeps the old Vault unti
 
   await fixture.migrate(0);
   for (const type of types) expect(callVault(target, type)).toMatchObject(limits);
+  expect(await fixture.json(0, 'verify', '--all')).toMatchObject({ summary: { different: 0, notCompared: 2 } });
+
+  callVault(source, 'aes256-gcm96/rotate', {});
+  expect((await fixture.keyferry('check')).stdout).toMatch(/aes256-gcm96:v4.*set min_decryption_version to 1/);
+  const lowered = { min_decryption_version: 1, min_encryption_version: 0 };
+  for (const state of [source, target]) callVault(state, 'aes256-gcm96/config', lowered);
+  await fixture.migrate(0);
   // A limit that only the copy has takes a version from the applications.
   callVault(target, 'ed25519/config', { min_decryption_version: 3 });
   await fixture.json(5, 'check');

@@ -248,19 +248,16 @@ const KMS: readonly ActionRow[] = [
     of('kms', 'generate-successor-pair request-certificate write-public-key'),
     RUNS_ON_KMS,
   ),
-  own(
-    of('kms', 'inherit-settings restore-aliases'),
-    withKmsKeys,
-    forKeys(
+  // A rollback keeps a successor with its aliases, so the heir is no result of an item.
+  own(of('kms', 'inherit-settings restore-aliases'), withKmsKeys, {
+    ...forKeys(
       'account',
       'kms',
-      [
-        step('heir', 'account.create-key', { spec: 'SYMMETRIC_DEFAULT' }),
-        step('settings', 'account.inherit-settings', { key: ref('steps.heir.key'), like: ref('key'), replace: true }),
-      ],
+      [step('settings', 'account.inherit-settings', { key: ref('steps.heir.key'), like: ref('key'), replace: true })],
       IS_IMPORTED,
     ),
-  ),
+    prepare: [step('heir', 'account.create-key', { spec: 'SYMMETRIC_DEFAULT' })],
+  }),
   ...['disable-key', 'enable-key', 'delete-imported-material'].map((action) =>
     own(of('kms', action), withKmsKeys, forKeys('account', 'kms', [onKey(`account.${action}`)], IS_IMPORTED)),
   ),

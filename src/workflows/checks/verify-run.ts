@@ -335,6 +335,10 @@ async function verifyKey(run: Verifying, stored: StoredItem, { device, locator }
   const { source } = stored.item;
   const planned = source.kind === 'key' ? source.record : null;
   const isReplaced = (stored.target as { readonly isReplaced?: boolean }).isReplaced === true;
+  if (planned?.versions !== undefined && !isReplaced) {
+    const { isWithdrawnAlike } = await import('./verify-versions.ts');
+    if (await isWithdrawnAlike(run, planned, target)) return { verification: verificationOf(null), error: null };
+  }
   const comparing =
     planned === null ? byRecords(run, target, locator.fingerprint) : compareMaterial(run, planned, target, isReplaced);
   const compared = await comparing.catch((error: unknown) => failureOf(run, error));

@@ -1,9 +1,10 @@
 /** Extends the comparison of a transit key from its oldest version to all versions that its source has now. */
 
-import { onCode } from '../../device/proof/material.ts';
+import { onCode, readIfThere } from '../../device/proof/material.ts';
 import { keyRefOf } from '../../plan/selection/sources.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { KeyRecord, KeyRef } from '../../primitives/keys/key-record.ts';
+import { isWithdrawn } from '../../primitives/keys/restrictions.ts';
 import type { Verification } from '../../records/journal/entry.ts';
 import { verificationOf } from '../calls/comparison.ts';
 import type { RunBasis } from '../calls/run-basis.ts';
@@ -31,6 +32,16 @@ export async function verifyVersions(run: Run, planned: KeyRecord, key: KeyRef, 
   if (isSame) return { verification, error: null };
   const message = `"${planned.label}" on ${settings.name} lacks a later version of its source; keyferry check names the version, and keyferry migrate adds it if only the source was rotated`;
   return { verification, error: new KeyferryError('verification-failed', message) };
+}
+
+/** Nothing can compare a version that both Vaults have withdrawn, and its copy is right to refuse it. */
+export async function isWithdrawnAlike(run: Run, planned: KeyRecord, key: KeyRef): Promise<boolean> {
+  const { over } = run.playbook;
+  const source = over?.kind === 'keys' ? run.devices.get(over.from) : undefined;
+  const old = source && (await readIfThere(source, keyRefOf(planned, source.role)));
+  if (!old || !isWithdrawn(old)) return false;
+  const copy = await readIfThere(boundDevice(run.devices, key.device), key);
+  return copy !== null && isWithdrawn(copy);
 }
 
 /** Returns null if the source is not open or no longer has the key, and `refused` if it may not use all versions. */

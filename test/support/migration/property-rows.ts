@@ -56,13 +56,13 @@ export async function playRows(migration: Migration): Promise<readonly string[]>
   const planAndRun = async (): Promise<MigrationDocument> => {
     const plan = await document<MigrationDocument>('migrate', '--dry-run');
     const { runs } = await document<MigrationDocument>('migrate', '--yes', ...options);
-    const promised = plan.stages.reduce((sum, { summary }) => sum + summary.move, 0);
+    const promised = plan.stages.reduce((sum, { summary, expected }) => sum + (expected ?? summary.move), 0);
     const done = runs.reduce((sum, { summary }) => sum + summary.migrated + (summary.replaced ?? 0), 0);
     expect(done, JSON.stringify(runs)).toBe(promised);
     return plan;
   };
   const blocksIn = (plan: MigrationDocument, label: string): string =>
-    [...plan.stages.flatMap(({ blocked }) => blocked), ...(plan.withoutStage ?? [])]
+    [...plan.stages.flatMap(({ blocked, isLater }) => (isLater ? [] : blocked)), ...(plan.withoutStage ?? [])]
       .filter(({ examples }) => examples.includes(label))
       .map(({ reason }) => reason)
       .join();

@@ -2,11 +2,13 @@
 
 import { routesBetween } from '../../../playbook/shipped.ts';
 import { type KeyRecord, labelText, locatorName } from '../../../primitives/keys/key-record.ts';
+import { isWithdrawn } from '../../../primitives/keys/restrictions.ts';
 import type { KeyView } from '../../../records/ledger/entry.ts';
 import type { LeaveList } from '../../../records/ledger/leave-list.ts';
+import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import type { OpenMigration } from '../progress.ts';
-import { replacingStage } from '../survey/survey.ts';
+import { replacingStage, type SurveyedKey } from '../survey/survey.ts';
 
 type IsChosen = (key: KeyRecord) => boolean;
 
@@ -28,6 +30,23 @@ export function versionsAlong(
     keys.flatMap((key) => (key.versions !== undefined && takesAll(key) && isChosen(key) ? key.label : [])),
   );
   return new Set(keys.filter(({ versionOf }) => versionOf !== undefined && moving.has(versionOf)));
+}
+
+/** A version moves only with all older ones, so it has no route while the oldest one is withdrawn. */
+export function routesOfHeldVersions(
+  { from, to }: Pick<OpenMigration, 'from' | 'to'>,
+  keys: readonly SurveyedKey[],
+  along: ReadonlySet<KeyRecord>,
+  ledger: Ledger,
+): readonly (readonly [SurveyedKey, { readonly kind: 'none'; readonly reason: string }])[] {
+  const isHolding = (key: KeyRecord): boolean =>
+    key.versions !== undefined && isWithdrawn(key) && replacingStage(key) === undefined;
+  const holding = new Set(keys.flatMap(({ record }) => (isHolding(record) ? record.label : [])));
+  const reason = `it moves only with the withdrawn versions of its key; set min_decryption_version to 1 and min_encryption_version to 0 on ${from.name}, and on ${to.name} if the key is there, repeat migrate, and then raise them on ${from.name} again`;
+  return keys
+    .filter(({ record }) => along.has(record) && holding.has(record.versionOf ?? ''))
+    .filter(({ record }) => ledger.whereabouts.find(record)?.arrival === undefined)
+    .map((key) => [key, { kind: 'none', reason }]);
 }
 
 const keyOf = ({

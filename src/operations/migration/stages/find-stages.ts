@@ -32,7 +32,7 @@ import { chosenKeys, decidedKeys, type OpenMigration } from '../progress.ts';
 import { followedBy } from '../result.ts';
 import { chooseRoutes, movesAsSurveyed, type Route, type Routes, stageFor } from '../routes/choose-route.ts';
 import { cloningNotes } from '../routes/cloned-keys.ts';
-import { isChosenBy, SeenVersions, versionsAlong } from '../routes/key-versions.ts';
+import { isChosenBy, routesOfHeldVersions, SeenVersions, versionsAlong } from '../routes/key-versions.ts';
 import { dispositionNotices, leftKeysNotice } from '../routes/left-keys.ts';
 import { listedIn, loneObjects } from '../routes/listed-objects.ts';
 import { Obstacles } from '../routes/obstacles.ts';
@@ -186,7 +186,7 @@ export interface RoutedKeys extends Pick<FoundStages, 'listed' | 'isNeeded' | 'o
   readonly chosen: readonly SurveyedKey[];
   /** The later versions that move with their key or share its successor. */
   readonly along: ReadonlySet<KeyRecord>;
-  /** Has all chosen keys but these versions. */
+  /** Has all chosen keys but those of these versions that can go along. */
   readonly routes: Routes;
 }
 
@@ -204,7 +204,9 @@ export async function routeKeys(
   const along = versionsAlong(work, records, isChosen);
   const chosen = keys.filter(({ record }) => isChosen(record));
   const own = chosen.filter(({ record }) => !along.has(record));
-  const routes = await chooseRoutes(work, own, { listed, ledger });
+  const held = routesOfHeldVersions(work, chosen, along, ledger);
+  const ofOwn = await chooseRoutes(work, own, { listed, ledger });
+  const routes: Routes = held.length === 0 ? ofOwn : new Map([...ofOwn, ...held]);
   const isNeeded = neededObjects(listed, leave, ledger.destroyedPairs(serial));
   return { listed, isNeeded, chosen, along, routes, obstacles: new Obstacles(work, routes, listed) };
 }
