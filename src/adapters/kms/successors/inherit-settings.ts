@@ -15,7 +15,15 @@ import { isKeyRef } from '../../../primitives/keys/key-record.ts';
 import { type LastingArgsOf, object, required } from '../../../primitives/schema/shape.ts';
 import { CUT_OVER_SHAPE, restore, settledTarget } from '../actions/restore-alias.ts';
 import { kindProblem } from '../alias-conflicts.ts';
-import { aliasTarget, awaitTarget, type CutOver, createAlias, cutOverOf, findTarget } from '../aliases.ts';
+import {
+  aliasTarget,
+  awaitTarget,
+  type CutOver,
+  createAlias,
+  cutOverOf,
+  findTarget,
+  missingAlias,
+} from '../aliases.ts';
 import { type KmsConnection, kmsAction } from '../connection.ts';
 import { nullIfDenied } from '../errors.ts';
 import { describeKey, keyIdOf } from '../locate.ts';
@@ -45,7 +53,7 @@ async function aliasFindings(kms: KmsConnection, args: Partial<Args>, next?: Par
     const why = holder && whyHeld(args, holder, next);
     if (why === null) {
       const change = holder === null ? `its successor gets ${alias}` : `${alias} will leave the key ${holder.KeyId}`;
-      findings.push(args.key === undefined ? note(change) : { level: 'missing', reason: change });
+      findings.push(note(change), ...(args.key === undefined ? [] : [missingAlias(alias)]));
     } else if (mayLoseAlias(args)) findings.push(note(`${alias} stays with another key, as allow-lost permits`));
     else {
       const isAsked = findings.some(({ level }) => level === 'block');

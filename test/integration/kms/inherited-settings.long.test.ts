@@ -1,7 +1,8 @@
-/** Gives up one Region of AWS KMS for another, and asks the new one as an application does. */
+/** Decides which old keys get a successor in AWS KMS, and asks the service about it as an application does. */
 import { expect, test } from 'vitest';
 import { servedTarget } from '../../support/kms/served-target.ts';
-import { MigrationFixture } from '../../support/migration/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../../support/migration/migration-fixture.ts';
+import { prepareYubiHsm } from '../../support/yubihsm/working-keys.ts';
 
 type Described = { KeyMetadata: { KeyId: string } };
 
@@ -42,4 +43,15 @@ test('a successor has the settings of its key, also later ones, and a disabled k
     RotationPeriodInDays: 120,
   });
   expect((await next.ask<{ Keys: unknown[] }>('ListKeys')).Keys).toHaveLength(2);
+});
+
+test('a key of a YubiHSM that only exports and imports objects gets no KMS key', async () => {
+  const target = await servedTarget();
+  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + target.entry);
+  const can = ['export-wrapped', 'import-wrapped'] as const;
+  await prepareYubiHsm(fixture, [
+    ['generate-wrap-key', { id: 0x20, label: 'backup', algorithm: 'aes256-ccm-wrap', can, delegates: ['sign-ecdsa'] }],
+  ]);
+  expect((await fixture.keyferry('migrate', '--yes')).stdout).toMatch(/none of its uses.*disposition "leave"/s);
+  expect(await target.ask('ListKeys')).toMatchObject({ Keys: [] });
 });
