@@ -224,7 +224,8 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
   ],
   applications: [
     ['nobody has stated anything', 'aes', [], '-', '-', '-', '-', '-', '-'],
-    ['no migration allows the statement', 'aes', [asking({ unused: 'nobody uses it, says Anna' })], 'in-use', 'in-use', 'in-use', 'in-use', 'in-use', 'in-use'],
+    ['a migration forbids the statement', 'aes', [asking({ unused: 'nobody uses it, says Anna' }), migration({ isWithoutSwitchOff: false })], 'in-use', 'in-use', 'in-use', 'in-use', 'in-use', 'in-use'],
+    ['only a playbook has the statement', 'aes', [asking({ unused: 'nobody uses it, says Anna' })], 'says', 'says', 'says', 'says', 'says', 'says'],
     ['a migration allows it', 'aes', [asking({ unused: 'nobody uses it, says Anna' }), migration({ isWithoutSwitchOff: true })], 'says', 'says', 'says', 'says', 'says', 'says'],
   ],
   objections: [

@@ -326,10 +326,11 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
   },
   {
     need: 'applications',
-    name: 'the migration does not consent to a statement',
+    name: 'the migration forbids a statement',
     prepare: () => migrated(0),
+    spoil: async ({ dir }) => appendFileSync(join(dir, 'migration.yaml'), 'without-switch-off: false\n'),
     unused: UNUSED,
-    says: /no migration of its device says without-switch-off/,
+    says: /says without-switch-off: false/,
     blocks: ['retire', 'switch-off', 'bare-switch-off', 'planned-switch-off'],
   },
   {

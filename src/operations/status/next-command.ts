@@ -116,7 +116,10 @@ export function nextOfMigration(situation: Situation, progress: Progress): NextC
     chosenStep(progress) ??
     unfinishedStep(situation, progress) ??
     migration(situation, progress) ??
-    withUnseenKeys(retirement(situation) ?? lastCheck(situation) ?? evidence(situation), situation)
+    withUnseenKeys(
+      checkOfExpiry(situation) ?? retirement(situation) ?? lastCheck(situation) ?? evidence(situation),
+      situation,
+    )
   );
 }
 
@@ -298,12 +301,17 @@ function retirement({ known: { ledger }, migration, settled }: Situation): NextC
   return { command: `retire --step 3${canSkip ? ' --skip-wait' : ''}`, before, step: 3 };
 }
 
-function lastCheck({ known: { ledger, records }, migration: { old }, settled }: Situation): NextCommand | undefined {
+function lastCheck({ known: { ledger, records }, migration: { old } }: Situation): NextCommand | undefined {
   const check = old && ledger.checks.get(old.device.serial);
   if (check === undefined || isEditedSince(check, ledger) || runsAfter(check, records).length > 0)
     return { command: 'migrate', before: ['The evidence needs a new check of the devices, with which migrate ends.'] };
   if (check.open + ledger.unreadable.length + ledger.unknownRecords.length > 0)
     return { command: 'migrate', before: [] };
+  return undefined;
+}
+
+/** This comes before the retirement, because an old key is needed again when its copy has expired. */
+function checkOfExpiry({ settled }: Situation): NextCommand | undefined {
   const hasExpired = settled.some(({ expiresAt }) => expiresAt <= Date.now());
   return hasExpired ? { command: 'check', before: ['Copies have expired since the last check.'] } : undefined;
 }
