@@ -20,9 +20,9 @@ inputs:
   folder: { type: path, description: an existing folder for the public keys and the certificate signing requests (CSRs) }
   rsa_bits: { type: integer, enum: [2048, 3072, 4096], default: 2048, description: the fewest bits of a new RSA key }
   curve: { type: string, enum: [P-256, P-384, P-521], default: P-256, description: the weakest curve of a new EC key }
-  subject: { type: string, default: "", description: "for keys without a certificate: whom the new one is for, such as CN={label}, O=Example, C=CH" }
+  subject: { type: string, default: "", description: "for keys without a certificate: whom the new one is for, such as CN={label}, O=Example, C=CH; empty: CN={label}" }
   names: { type: string, default: "", description: "for keys without a certificate: its host names and addresses, with commas between them" }
-  without_csr: { type: boolean, default: false, description: "for keys without a certificate: writes no CSR, so they need no subject" }
+  without_csr: { type: boolean, default: false, description: "for keys without a certificate: writes no CSR" }
   csr_without: { type: string, default: "", description: "purposes and extensions that the CSRs leave out, such as clientAuth, must-staple" }
   rewrite_csr: { type: boolean, default: false, description: "writes a CSR again if it differs from these inputs, and keeps the earlier one" }
   extractable: { type: boolean, default: false, description: "with false, the new private keys can never be exported" }

@@ -47,6 +47,7 @@ import {
   withWithdrawnVersions,
   withWrappingPair,
 } from './support/playbooks/playbook-runs.ts';
+import { sized } from './support/runner/sizes.ts';
 import { errorOf } from './support/secrets/canary-refusals.ts';
 import { callVault } from './support/vault/simulated-vault.ts';
 
@@ -154,8 +155,8 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
   'replace-signing-keys.yaml': async (fixture) => {
     await withSigningKeys(fixture);
     const unnamed = await fixture.keyferry('plan', 'replace-signing-keys.yaml', '-i', 'folder=requests', '--json');
-    expect([unnamed.code, lastJson(unnamed).summary]).toMatchObject([3, { block: 2 }]);
-    expect(unnamed.stdout).toContain('the old key has no certificate, so its CSR needs a subject');
+    expect([unnamed.code, lastJson(unnamed).summary]).toMatchObject([0, { block: 0 }]);
+    expect(unnamed.stdout).toContain('its CSR gets the subject CN={label}');
 
     const looks = async (device: string): Promise<readonly string[]> => {
       const keys = (await fixture.keys(device)) as unknown as Readonly<Record<string, string>>[];
@@ -764,6 +765,33 @@ test('every playbook has a scenario, and every scenario has a playbook', () => {
   expect(Object.keys(SCENARIOS).sort()).toEqual([...playbooks].sort());
 });
 
-test.each(Object.entries(SCENARIOS))('%s runs on simulated devices', async (_playbook, scenario) => {
+/**
+ * In CI, recovery/crashes runs each of these to its end. Their results are examined there, by the scenario of a later
+ * playbook, or in the tests of their devices and of the retirement.
+ */
+const ONLY_IN_SOAK = [
+  'classic-to-cloudhsm',
+  'cluster-to-cluster',
+  'cluster-to-cluster-plaintext',
+  'to-vault',
+  'vault-to-vault',
+  'classic-to-kms',
+  'yubihsm-to-kms',
+  'hsm-to-cloud-package',
+  'yubihsm-to-cloud-package',
+  'retire-keys-1-stop-encrypting',
+  'retire-keys-2-stop-decrypting',
+  'retire-keys-3-destroy',
+  'handover-1-open',
+  'handover-2-pack',
+  'handover-3-unpack',
+  'handover-6-ask',
+  'hsm-backup',
+  'hsm-backup-objects',
+  'yubihsm-backup',
+].map((name) => `${name}.yaml`);
+const CHOSEN = Object.entries(SCENARIOS).filter(([playbook]) => sized(!ONLY_IN_SOAK.includes(playbook), true));
+
+test.each(CHOSEN)('%s runs on simulated devices', async (_playbook, scenario) => {
   await scenario(new PlaybookFixture());
 });

@@ -107,8 +107,7 @@ soakGroup('a survey', () => {
     const commands = [...survey.matchAll(/^ {2}To .*: keyferry (.*)$/gm)].map(([, command = '']) => command);
     expect(commands.length).toBeGreaterThan(0);
     const plans: string[] = [];
-    // A key pair without a certificate needs a subject, which only the operator knows. Its plan is blocked and says so.
-    for (const command of commands) plans.push(await run(command, command.includes('replace-signing-keys') ? 3 : 0));
+    for (const command of commands) plans.push(await run(command, 0));
     return plans.join('\n');
   }
 
@@ -123,7 +122,7 @@ soakGroup('a survey', () => {
     const plans = await follow(run, survey);
     expect(plans).toContain('3 of 5 keys will move');
     expect(plans).toContain('2 of 2 keys will be replaced');
-    expect(plans).toContain('its CSR needs a subject');
+    expect(plans).toContain('CN={label}');
   });
 
   test('recommends the playbook of this folder if somebody has edited it', async () => {

@@ -51,7 +51,6 @@ class Operator {
       'escrow-device': () => lines.set(what, 'escrow: spare'),
       trust: () => lines.set(what, `trust: [{ keys: ${JSON.stringify(objects)}, statement: "${statement}" }]`),
       certificates: () => existsSync(join(fixture.dir, 'requests')) && fixture.certify(),
-      subject: () => inputs.set('subject', 'CN={label}'),
       usage: () => inputs.set('usage', 'SIGN_VERIFY'),
       'guessed-hash': () => inputs.set('hmac_hash', 'sha256'),
       uses: () => inputs.set('allow_lost', 'encrypt,decrypt,sign,verify,wrap,unwrap,derive,hmac'),

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MigrationFixture, simulated, waits } from '../support/migration/migration-fixture.ts';
+import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 
 const HELD = { type: 'ec-p256', isExportable: false };
 
@@ -22,7 +22,6 @@ test.each(['pkcs11', 'yubihsm', 'kms', 'vault'])('%s gives the public key of eac
   const fixture = await withTwoPairs(target);
   fixture.describe('inputs: { without_csr: true }');
   const result = await fixture.migrate(4);
-  expect(waits(result)).not.toContain('subject');
   expect(result.requests).toEqual([expect.stringMatching(/requests\/web-0001.csr$/)]);
   expect(result.publicKeyFiles).toHaveLength(2);
   const cwd = join(fixture.dir, 'requests');
@@ -31,13 +30,19 @@ test.each(['pkcs11', 'yubihsm', 'kms', 'vault'])('%s gives the public key of eac
   expect(readFileSync(join(cwd, 'web-0001.pub.pem'), 'utf8')).toBe(`${requested}`);
 });
 
-test('the block for a missing subject offers without_csr, which ends that task', async () => {
+test('a pair without a certificate gets its label as the subject, which the plan shows and an input corrects', async () => {
   const fixture = await withTwoPairs('pkcs11');
-  expect((await fixture.keyferry('migrate', '--dry-run')).stdout).toContain('  # without_csr: true');
-  fixture.describe('inputs: { without_csr: true }');
   const { code, stdout } = await fixture.keyferry('migrate', '--dry-run');
-  expect(code).toBe(0);
-  expect(stdout).not.toContain('subject for');
+  expect([code, stdout]).toEqual([0, expect.stringContaining('CN={label}')]);
+  const show = ['req', '-in', 'requests/ssh.csr', '-noout', '-subject', '-nameopt', 'RFC2253'];
+  const subjectWith = async (lines: string): Promise<readonly [string, number]> => {
+    fixture.describe(lines);
+    const { runs } = await fixture.migrate(4);
+    return [execFileSync('openssl', show, { cwd: fixture.dir, encoding: 'utf8' }).trim(), runs.length];
+  };
+  expect(await subjectWith('')).toEqual(['subject=CN=ssh', 1]);
+  expect(await subjectWith('inputs: { subject: "CN={label}" }')).toEqual(['subject=CN=ssh', 0]);
+  expect(await subjectWith('inputs: { subject: "CN={label}, O=Example" }')).toEqual(['subject=CN=ssh,O=Example', 1]);
 });
 
 test('another file with the name of the public key blocks the pair, and stays as it is', async () => {

@@ -19,7 +19,6 @@ const SENTENCES: Readonly<Record<string, readonly string[]>> = {
     endingReason(''),
     leftOutReason([]),
   ],
-  'device/kit/successors/request-certificate.js': ['so its CSR needs a subject'],
   'adapters/kms/routes.js': ['a KMS key has one usage: say with usage: whether it is for'],
   'adapters/kms/hmac-keys.js': ['no HMAC spec follows from a secret of'],
   'gate/needs/trust.js': ['about trust fits several keys', 'about trust was made for another key'],
@@ -80,8 +79,6 @@ async function lunaToCloudHsm(commandLine: CommandLine): Promise<Job> {
   job.add('data: data/files.csv\ninputs:\n  wrapping_bits: 2048');
   await job.type('migrate --dry-run');
   await job.type('migrate');
-
-  job.add('  subject: "CN={label}"');
   await job.type('migrate --allow-plaintext');
   fixture.certify();
   fixture.write('certificates/letter.txt', 'Here are your certificates.');
@@ -101,7 +98,7 @@ async function yubiHsmToKms(commandLine: CommandLine): Promise<Job> {
   await job.type('migrate --dry-run');
   await job.type('migrate');
 
-  job.add('escrow: spare\nwithout-switch-off: true\ninputs:\n  without_csr: true');
+  job.add('escrow: spare\ninputs:\n  without_csr: true');
   await job.type('migrate');
   job.add(`  elsewhere: "nothing else, says Anna"\n  unused: "all are stopped, says Anna"\n${trusting('sign-0001')}`);
   await job.type('migrate');
@@ -118,7 +115,7 @@ test.each([
   const reworded = await play(await faultyBuild(REWORDING));
 
   expect(reworded.decisions).toEqual(usual.decisions);
-  for (const text of [sentence, DATA_REASONS['no-statement'], 'so its CSR needs a subject']) {
+  for (const text of [sentence, DATA_REASONS['no-statement']]) {
     expect(reworded.output).toContain(backwards(text));
     expect(reworded.output).not.toContain(text);
   }

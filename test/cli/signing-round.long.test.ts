@@ -245,13 +245,12 @@ decisions:
 });
 
 test('nobody is asked to sign a plan while a question keeps keys out of it', async () => {
-  const office = new Office(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
+  const office = new Office(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
   await office.fill('app-', 1);
-  await office.fill('web-', 1, { type: 'ec-p256', isExportable: false });
-  office.describe('approval: { quorum: 2 }');
+  office.describe('approval: { quorum: 2 }\ninputs: { domains: "" }');
   const screen = await office.type(3, 'migrate --out all.plan');
   expect([nextOn(screen), existsSync(join(office.dir, 'to-sign'))]).toEqual(['migrate --out all.plan --force', false]);
-  office.describe('approval: { quorum: 2 }\ndecisions: [{ keys: [web-0001], subject: CN=web }]');
+  office.describe('approval: { quorum: 2 }\ninputs: { domains: "1" }');
   expect(nextOn(await office.type(0, 'survey'))).toBe('migrate --out migration.plan');
   expect(nextOn(await office.type(0, nextOn(screen)))).toBe('approve all.plan');
 });

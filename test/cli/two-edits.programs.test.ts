@@ -61,7 +61,9 @@ class Newcomer {
     const withFiles = /will need\s+--allow-plaintext\s+and\s+--cut-over/.test(whole)
       ? ['plaintext', 'file-cut-over']
       : [];
-    const expected = [...named, ...withFiles, 'move'];
+    // The first plan names these two questions of the retirement in its tasks working-keys and destruction.
+    const ofRetirement = named.includes('working-keys') ? ['unused', 'last-statement'] : [];
+    const expected = [...named, ...withFiles, ...ofRetirement, 'move'];
     while (!/^\w+ can go: /m.test(screen)) {
       for (const part of screen.trimEnd().split('[y/N]'))
         expect(part.split('\n').length, part).toBeLessThanOrEqual(MAX_LINES);
@@ -72,7 +74,7 @@ class Newcomer {
       expect(screen.match(/^Waiting:/gm)?.length ?? 0, screen).toBeLessThanOrEqual(1);
       expect((await this.openWork('overview')).filter((what) => !expected.includes(what))).toEqual([]);
     }
-    expect(this.read('migration.yaml').match(/^inputs:/gm)).toHaveLength(1);
+    expect(this.read('migration.yaml').match(/^inputs:/gm)?.length ?? 0).toBeLessThanOrEqual(1);
     return { named, typed };
   }
 }
@@ -88,9 +90,9 @@ test('from CloudHSM Classic to CloudHSM, with a file and two signing keys', asyn
   await newcomer.type('simulator encrypt classic --count 1 --dir data');
 
   const { named, typed } = await newcomer.follow((line) => stated(line.replace('# data:', 'data:')));
-  expect(named).toEqual(['subject', 'data', 'trust', 'destruction']);
-  expect(typed).toEqual(['migrate', 'migrate --allow-plaintext', 'migrate --cut-over']);
-  expect(newcomer.edits).toBe(2);
+  expect(named).toEqual(['data', 'trust', 'destruction']);
+  expect(typed).toEqual(['migrate', 'migrate', 'migrate --allow-plaintext', 'migrate --cut-over']);
+  expect(newcomer.edits).toBe(1);
   expect(await newcomer.type('check')).toContain('No certificate has answered the CSRs for 2 replaced keys');
   newcomer.fixture.certify();
   expect(await newcomer.type('check')).not.toContain('No certificate');
@@ -111,13 +113,13 @@ test('from a YubiHSM to AWS KMS, with an escrow, plaintext and replaced keys', a
   const { named, typed } = await newcomer.follow((line) => stated(line.replace('# escrow: DEVICE', 'escrow: spare')));
   expect(named).toEqual([
     'escrow-device',
-    'subject',
     'plaintext',
     'data',
     'format',
     'trust',
     'cut-over',
     'working-keys',
+    'destruction',
   ]);
   expect(typed).toEqual(['migrate', 'migrate --allow-plaintext', 'migrate --cut-over']);
   expect(newcomer.edits).toBe(2);

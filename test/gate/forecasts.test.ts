@@ -30,7 +30,7 @@ test.each<[...Row, place: string, questions: string]>([
   ['rsa', 'moved', {}, 'moved', ''],
   ['hmac', 'replaced', {}, 'openData', 'data'],
 
-  ['signer', 'fixed', { facts: BARE }, 'toDo', 'subject! trust'],
+  ['signer', 'fixed', { facts: BARE }, 'toDo', 'trust'],
   ['signer', 'fixed', { facts: BARE, choices: { ...NAMED, inputs: { subject: 'CN=a' } } }, 'toDo', ''],
   ['signer', 'fixed', { facts: ISSUED }, 'toDo', 'certificates'],
   ['signer', 'fixed', { facts: ANCHOR }, 'toDo', 'certificates trust'],

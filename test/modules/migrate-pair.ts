@@ -70,7 +70,6 @@ class Operator {
     const text = [...reasons, ...waitingFor.map((wait) => wait.text)].join('\n');
     for (const [, name = '', values = ''] of text.matchAll(/\b(allow_lost|allow_weak)(?:=|: ")([\w,-]*\w)/g))
       this.inputs[name] = [...new Set([...(this.inputs[name]?.split(',') ?? []), ...values.split(',')])].sort().join();
-    if (/needs a subject/.test(text)) this.inputs.subject = 'CN={label}';
     return JSON.stringify(this.inputs) !== before;
   }
 
@@ -133,8 +132,8 @@ export async function expectPair([from, to, expectedLetters, expectedInputs = ''
     const sourceAfter = look(computer, source);
     const ways = source.isSealed ? {} : moveByHand(computer, { source, target, labels });
     const judged = (label: Label) => (letters.get(label) === 'R' && label in ways ? 'H' : (letters.get(label) ?? '-'));
-    const { elsewhere, subject, ...consents } = operator.inputs;
-    const inputs = [...Object.entries(consents).map((entry) => entry.join('=')), ...(subject ? ['subject'] : [])];
+    const { elsewhere, ...consents } = operator.inputs;
+    const inputs = Object.entries(consents).map((entry) => entry.join('='));
     const story = (): string => `By hand: ${JSON.stringify(ways)}${operator.transcript}`;
     expect({ letters: ESTATE.map(judged).join(''), inputs: inputs.sort().join(' '), isOrderly }, story()).toEqual({
       letters: expectedLetters,

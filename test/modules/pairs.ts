@@ -21,7 +21,7 @@ export const PAIRS: readonly Pair[] = [
   ['SoftHSM', 'Caml Crush', 'RRRRA'],
   ['Caml Crush', 'SoftHSM', 'RRRRA'],
   ['SoftHSM', 'tpm2-pkcs11', 'RRRRR'],
-  ['tpm2-pkcs11', 'SoftHSM', '--MM-', 'subject'],
+  ['tpm2-pkcs11', 'SoftHSM', '--AA-'],
   ['SoftHSM', 'GNOME Keyring', 'RRRRR'],
   ['NSS 3.87', 'SoftHSM without AES key wrap', 'AARAA'],
   ...QUICK_PAIRS,

@@ -127,10 +127,6 @@ export function stageWork(stage: StageDocument): string {
 const groupText = (group: StageDocument['blocked'][number], noun: string): string =>
   `${quantity(group.count, noun)} (${group.examples.join(', ')}${group.count > group.examples.length ? ', …' : ''}): ${group.reason}`;
 
-/** The list of the open work says how to set the subject. */
-const shortReason = ({ reason, causes }: StageDocument['blocked'][number]): string =>
-  causes?.includes('lacks-subject') ? 'the CSR has no subject yet' : reason;
-
 /** A reason stands once, with its count. */
 function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
   const lines = stages.flatMap(({ isLater, blocks, blocked, summary, noun }) => {
@@ -138,7 +134,7 @@ function blockLines({ stages }: MigrationDocument, styles: Styles): string[] {
     const others = summary.block - blocked.reduce((sum, group) => sum + group.count, 0);
     return [
       ...blocks,
-      ...blocked.map((group) => groupText({ ...group, reason: shortReason(group) }, noun)),
+      ...blocked.map((group) => groupText(group, noun)),
       ...(others > 0 ? [`${quantity(others, noun)} for other reasons`] : []),
     ].map((text) => `${styles.red('Blocked:')} ${escapeControls(text)}`);
   });

@@ -71,6 +71,9 @@ const writesRequest: typeof writesFileOfKey = (args, preview) =>
     ? [changes('file', args.path, 'Write it again, and keep an earlier CSR in the subfolder replaced')]
     : writesFileOfKey(args, preview);
 
+/** A CSR can be written again, so a key without a certificate is not held up by a question about its subject. */
+export const subjectOf = (chosen = ''): string => (chosen.trim() === '' ? 'CN={label}' : chosen);
+
 export const REQUEST_CERTIFICATE = {
   name: 'request-certificate',
   followsNewName: true,
@@ -92,7 +95,8 @@ export const REQUEST_CERTIFICATE = {
     ),
     subject: optional({
       kind: 'string',
-      description: 'If there is no old certificate: the subject of the new one, such as CN={label}, O=Example, C=CH',
+      description:
+        'If there is no old certificate: the subject of the new one, such as CN={label}, O=Example, C=CH. Default: CN={label}',
     }),
     names: optional({
       kind: 'string',

@@ -133,7 +133,7 @@ export interface Prospect extends Route, Pick<Outlook, 'attempt'> {
 
 /** operations/status/tasks.ts says who must act on each kind. */
 export type NeedTask =
-  (typeof FINDINGS)[Finding]['task'] | 'subject' | 'changed-certificates' | 'plaintext' | 'file-cut-over' | 'cut-over';
+  (typeof FINDINGS)[Finding]['task'] | 'changed-certificates' | 'plaintext' | 'file-cut-over' | 'cut-over';
 
 export interface Question {
   /** False if earlier tasks or runs must come first. */

@@ -191,8 +191,11 @@ export class CertificateFolder {
     const requests = this.#requests.get(folder) ?? requestsIn(folder);
     this.#requests.set(folder, requests);
     // The run that has written the CSR may be in a state directory that is lost.
+    const writesRequests =
+      inputs !== undefined &&
+      (inputs.subject || (inputs.without_csr ?? entry?.successor?.by.inputs?.without_csr) !== 'true');
     const mayBeRequested =
-      entry?.successor === undefined || entry.hasRequest || (inputs?.subject && entry.everUses.includes('sign'));
+      entry?.successor === undefined || entry.hasRequest || (writesRequests && entry.everUses.includes('sign'));
     return (await requests).get(publicKey) ?? (mayBeRequested ? 'unknown' : 'none');
   }
 

@@ -169,13 +169,7 @@ export function foreseeCertificates(key: Dossier, prospect?: Prospect): Forecast
     return { finding: isNeeded && entry?.certificate?.isMissing ? 'uncertified' : undefined };
   }
   if (prospect === undefined || view.locator.class !== 'private') return {};
-  const { inputs, decisions } = prospect.choices;
-  const [subject, withoutRequest] = [
-    decisions.valueFor('subject', prospect.name) ?? inputs.subject,
-    inputs.without_csr,
-  ];
-  const lacksSubject = view.uses.includes('sign') && isCertified === false && !subject && withoutRequest !== 'true';
-  return { asks: { subject: lacksSubject && { isDue: true }, certificates: isCertified === true } };
+  return { asks: { certificates: isCertified === true } };
 }
 
 export const CERTIFICATE_REMEDIES: Remedies = {

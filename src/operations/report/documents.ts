@@ -498,7 +498,7 @@ export interface StageDocument {
     readonly reason: string;
     readonly count: number;
     readonly examples: readonly string[];
-    /** Codes for programs, such as `lacks-subject`. Absent if the reason has none. */
+    /** Codes for programs, such as `lacks-usage`. Absent if the reason has none. */
     readonly causes?: readonly string[] | undefined;
   }[];
   readonly skipped: StageDocument['blocked'];

@@ -47,7 +47,8 @@ function otherObject(other: ObjectEntry['object'], objection: Objection): OpenOb
 
 export function openKey(key: Dossier, objection: Objection | null): OpenObject {
   const { view, arrival } = key;
-  const obstacle = objection?.cause?.code === 'lacks-input' ? objection.cause.question : undefined;
+  const question = objection?.cause?.code === 'lacks-input' ? objection.cause.question : undefined;
+  const obstacle = question === 'subject' ? undefined : question;
   return { name: namedKey(view), label: shownName(view), hasArrived: arrival !== null, objection, obstacle, key };
 }
 

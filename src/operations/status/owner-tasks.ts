@@ -28,7 +28,6 @@ export interface OwnerTask {
 /** The tasks of the other kinds hold up step 1, which takes only keys that a check has cleared. */
 const DEADLINES: Readonly<Partial<Record<TaskKind, Deadline>>> = {
   successor: 0,
-  subject: 0,
   usage: 0,
   hash: 0,
   domains: 0,

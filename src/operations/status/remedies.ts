@@ -1,6 +1,6 @@
 /** Gives each task the lines for `migration.yaml` and the command that settle it. */
 
-import { canReencryptFiles, canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilities.ts';
+import { canReencryptFiles } from '../../device/migration-abilities.ts';
 import { WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
 import { givesUpKey } from '../../playbook/answers/decision-kinds.ts';
 import { type Addition, editOf, type MigrationEdit } from '../../playbook/migration-edit.ts';
@@ -38,8 +38,6 @@ export function withRemedies(tasks: readonly Task[], migration: FollowedMigratio
   // The file can have only one input allow_lost, so each task offers the same one.
   const losses = tasks.flatMap(({ kind, values }) => (LOSSES.includes(kind) ? values.filter(isGeneralLoss) : []));
   const edits = tasks.map((task) => additionsFor(task, migration, losses));
-  const first = tasks.findIndex(({ kind }) => FIRST_QUESTIONS.includes(kind));
-  if (first >= 0) edits[first] = [...(edits[first] ?? []), ...earlyConsent(tasks, migration)];
   // While the manifest is commented out, an active statement would release keys that its files still need.
   const offersManifest = edits.flat().some(({ name }) => name === 'data' || name === 'deks');
   return tasks.map((task, at) => {
@@ -48,17 +46,6 @@ export function withRemedies(tasks: readonly Task[], migration: FollowedMigratio
     );
     return { ...task, edit, ...commandFor(task, how) };
   });
-}
-
-/** People answer these before their keys move. */
-const FIRST_QUESTIONS: readonly TaskKind[] = ['escrow-device', 'successor', 'usage'];
-
-/** The first block offers the consent to the retirement too, which would otherwise cost an edit of its own. */
-function earlyConsent(tasks: readonly Task[], { from, choices }: FollowedMigration): readonly Addition[] {
-  const isOpen = canRetireKeys(from) && !canSwitchOffKeys(from) && !choices.isWithoutSwitchOff;
-  if (!isOpen || tasks.some(({ kind }) => kind === 'working-keys')) return [];
-  const comment = 'lets retire destroy the old keys, although they work until then';
-  return [{ name: WITHOUT_SWITCH_OFF, value: 'true', isChoice: true, comment }];
 }
 
 const LOSSES: readonly TaskKind[] = ['uses', 'lost-restrictions', 'shared-iv', 'old-versions'];
@@ -123,17 +110,6 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
   switch (task.kind) {
     case 'escrow-device':
       return [{ name: 'escrow', value: 'DEVICE', isChoice: true, comment: 'a second HSM of the devices file' }];
-    case 'subject':
-      return [
-        ...forEach(() => [{ name: 'subject', value: '"CN={label}"', comment: 'add O= and C= as your CA needs' }]),
-        {
-          section: 'inputs',
-          name: 'without_csr',
-          value: 'true',
-          isChoice: true,
-          comment: 'if they need no certificate',
-        },
-      ];
     case 'successor':
       return [
         ...forEach((values) => (values.includes('also_extractable') ? choicesOf('disposition', ['replace']) : [])),

@@ -62,8 +62,6 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'escrow-device': escrowDevice,
   successor: (task, migration) =>
     `"${migration.to.name}" cannot take ${which(task, 'exportable key')}, but can generate successors, which have new material. Allow that with ${task.values.map((name) => (name === 'type' ? 'the input "type"' : 'the disposition "replace"')).join(' and ')}, or give ${them(task)} the disposition "leave".`,
-  subject: (task) =>
-    `Choose a subject for the CSRs of ${which(task, 'key pair')} without a certificate, or set without_csr.`,
   usage: (task) =>
     `Choose one usage for ${which(task, 'key')}, because a KMS key has only one, and write it under kms-usage. You must then accept the loss of the other uses with allow-lost.`,
   hash: (task) =>
@@ -135,7 +133,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'last-statement': (task, migration) =>
     `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the statement "elsewhere".${waysToState('elsewhere', task, migration)}`,
   destruction: () =>
-    'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement "elsewhere", in which a person says what other data the keys protect.',
+    'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement "elsewhere", in which a person says what other data the keys protect. Keys that can only sign need no statement.',
 };
 
 /** The first plan names each later task in a few words. They follow "the migration will ask for". */
@@ -155,7 +153,7 @@ export const BRIEF: Readonly<Partial<Record<string, string>>> = {
   trust: 'statements that verifiers trust the new keys',
   'cut-over': 'the --cut-over of the applications',
   rotation: 'the --cut-over that starts the automatic rotation',
-  'working-keys': 'consent to destroy keys that cannot be switched off',
+  'working-keys': 'a statement that keys which cannot be switched off are unused',
   destruction: 'two approvers and a statement before the destruction',
 } satisfies Partial<Record<TaskKind, string>>;
 
@@ -187,7 +185,7 @@ function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
 function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
   const way = choices.isWithoutSwitchOff
     ? `Before retire destroys ${them(task)}, a person must say in the statement "unused" that no application uses ${them(task)}.`
-    : `retire leaves ${them(task)} alone, unless you accept that risk with ${WITHOUT_SWITCH_OFF}. Step 2 then needs the statement "unused".`;
+    : `retire leaves ${them(task)} alone, because the migration says ${WITHOUT_SWITCH_OFF}: false. Without that line, step 2 needs the statement "unused".`;
   return `keyferry cannot switch off ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
 }
 

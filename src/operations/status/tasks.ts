@@ -25,7 +25,6 @@ const KINDS = {
   'way-back': { who: 'operator', wait: 'uses' },
   'escrow-device': { who: 'operator', wait: 'decision' },
   successor: { who: 'owners', wait: 'decision' },
-  subject: { who: 'operator', wait: 'decision' },
   usage: { who: 'owners', wait: 'decision' },
   hash: { who: 'owners', wait: 'decision' },
   domains: { who: 'owners', wait: 'decision' },

@@ -197,7 +197,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   ),
   'without-csr': input(
     SUCCESSORS,
-    'A new key pair whose old key has no certificate then gets no CSR, and so needs no subject.',
+    'A new key pair whose old key has no certificate then gets no CSR.',
     'without_csr: true',
   ),
   'without-certificates': input(

@@ -84,7 +84,7 @@ const KINDS = {
     }),
   },
   subject: {
-    description: 'for key pairs without a certificate: the subject of their CSRs, such as CN={label}, O=Example',
+    description: 'for key pairs without a certificate: the subject of their CSRs, by default CN={label}',
     read: (text) => text,
     input: 'subject',
   },

@@ -81,8 +81,10 @@ export const DATA_REASONS = {
 } as const;
 
 /** The names of the tasks that ask for an input. */
-export type Question =
-  'successor' | 'subject' | 'usage' | 'hash' | 'domains' | 'lost-certificates' | 'lost-restrictions';
+export type Question = 'successor' | 'usage' | 'hash' | 'domains' | 'lost-certificates' | 'lost-restrictions';
+
+/** Checks of releases up to 0.8.0 have stored this question. No plan asks it any more. */
+type FormerQuestion = 'subject';
 
 /** The cause behind a finding of the gate, where the finding alone does not tell the task. */
 export type KeyCause =
@@ -92,7 +94,7 @@ export type KeyCause =
   /** The key is exportable, but the new device cannot take it, so `migrate` will replace it. */
   | { readonly code: 'needs-successor' }
   /** The plan blocks the key until the migration has an input. `values` would answer the question. */
-  | { readonly code: 'lacks-input'; readonly question: Question; readonly values: readonly string[] }
+  | { readonly code: 'lacks-input'; readonly question: Question | FormerQuestion; readonly values: readonly string[] }
   /** These words of `allow_lost` give up the old versions of converted files. */
   | { readonly code: 'old-versions'; readonly words: readonly string[] }
   /** The copy expires at this time, in ISO 8601. */

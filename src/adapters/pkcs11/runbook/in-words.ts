@@ -4,6 +4,7 @@
  * differ between tools.
  */
 
+import { subjectOf } from '../../../device/kit/successor-contract.ts';
 import {
   isRunbookKey,
   type RunbookCall,
@@ -182,7 +183,7 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
     case 'request-certificate':
       return [
         `Write a certificate signing request (CSR, PKCS #10) to ${textOf(args, 'path') ?? 'a file'}, signed by ${existingKey(keyOf(args, 'key'))} inside the device. ` +
-          `Take subject, names and uses from the old certificate${textOf(args, 'subject') ? `, or if there is none, the subject ${textOf(args, 'subject')}` : ''}.`,
+          `Take subject, names and uses from the old certificate, or if there is none, the subject ${subjectOf(textOf(args, 'subject') ?? '')}.`,
         'Check it with: openssl req -verify -noout -in FILE',
       ];
     case 'write-public-key':

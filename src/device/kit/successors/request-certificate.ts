@@ -1,7 +1,7 @@
 /**
  * request-certificate writes a certificate signing request (CSR) for a private key. The key signs it inside the
  * device. The CSR asks for the same names and uses as the certificate of an older key, or for those in the
- * playbook. An existing file stays as it is, unless it is an outdated CSR of this key and `rewrite` is set.
+ * playbook, by default CN={label}. An existing file stays as it is, unless it is an outdated CSR of this key and `rewrite` is set.
  */
 
 import { constants, createPublicKey, verify } from 'node:crypto';
@@ -26,7 +26,7 @@ import {
   omitParts,
 } from '../../../primitives/formats/certificates/omitted-parts.ts';
 import type { SignatureHash } from '../../../primitives/formats/certificates/x509-parts.ts';
-import { type KeyAttributes, type KeyRef, renamed } from '../../../primitives/keys/key-record.ts';
+import { type KeyAttributes, type KeyRef, renamed, shownName } from '../../../primitives/keys/key-record.ts';
 import type { LastingArgsOf } from '../../../primitives/schema/shape.ts';
 import { readRegularFile } from '../../../primitives/storage/read-file.ts';
 import { nameProblem } from '../../../primitives/storage/write-file.ts';
@@ -34,18 +34,8 @@ import type { Finding, Outputs } from '../../adapter.ts';
 import { otherRequestNames } from '../../names/request-names.ts';
 import { certificatesToReplace, oldInWords } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';
-import {
-  ABSENT,
-  type Action,
-  actionsOver,
-  applied,
-  block,
-  done,
-  note,
-  RefusedArgument,
-  routineNote,
-} from '../action.ts';
-import { REQUEST_CERTIFICATE } from '../successor-contract.ts';
+import { ABSENT, type Action, actionsOver, applied, block, done, note, routineNote } from '../action.ts';
+import { REQUEST_CERTIFICATE, subjectOf } from '../successor-contract.ts';
 import { isSame, PublicFiles } from './public-file.ts';
 
 type Args = LastingArgsOf<typeof REQUEST_CERTIFICATE.input>;
@@ -73,13 +63,10 @@ export interface Signer<Connection> {
   refusal?(connection: Connection, old: KeyRef): string | null;
 }
 
-const NO_SUBJECT =
-  'the old key has no certificate, so its CSR needs a subject; set the input "subject" to a name such as "CN={label}, O=Example, C=CH", or set without_csr to true if the key needs no certificate';
-
 const publicKeyOf = (spki: Uint8Array) => createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
 
 /**
- * Throws `argument-invalid` if nothing says whom the certificate is for. `key` is absent in a plan for a key that does
+ * Throws `argument-invalid` if the subject or a name cannot be written. `key` is absent in a plan for a key that does
  * not exist yet.
  */
 function wholeIdentity(
@@ -88,12 +75,14 @@ function wholeIdentity(
 ): RequestedIdentity {
   const old = certificates === undefined ? undefined : newest(certificates);
   if (old !== undefined) return identityOf(old.der);
-  if (subject.trim() === '') throw new RefusedArgument(NO_SUBJECT, { cause: 'lacks-subject' });
+  const named = like ?? ref;
+  // {label} can be a part of a host name, so a chosen subject gets the bare id.
+  const unlabelled = named && subject.trim() === '' && names === '' ? shownName(named) : named?.locator.id;
   const isRsa = key !== undefined && publicKeyOf(key.spki).asymmetricKeyType === 'rsa';
   return identityFromText({
-    subject,
+    subject: subjectOf(subject),
     names,
-    label: label || key?.label || like?.newName?.label || (like ?? ref)?.locator.id || 'unnamed',
+    label: label || key?.label || like?.newName?.label || unlabelled || 'unnamed',
     attributes: key?.attributes ?? {},
     isRsa,
   });
@@ -175,6 +164,9 @@ function notesAbout(old: Certificate, { omitted, keepsPurposes }: Omission<unkno
   return [content, ...notes.map(note)];
 }
 
+const subjectNotes = ({ subject = '' }: Partial<Args>): readonly Finding[] =>
+  subject.trim() === '' ? [note(`its CSR gets the subject ${subjectOf(subject)}; the input subject sets another`)] : [];
+
 function furtherCertificates({ certificates }: Partial<Args>): readonly Finding[] {
   const further = certificates === undefined ? [] : certificatesToReplace(certificates).slice(1);
   return further.map((old) => note(`its successor needs a further certificate in place of ${oldInWords(old)}`));
@@ -209,7 +201,8 @@ export const requestCertificateBy = <Connection extends ActingConnection>(
       // come from the playbook.
       const omission = omissionFor(args);
       const old = args.certificates === undefined ? undefined : newest(args.certificates);
-      const asked = old === undefined ? [] : [...notesAbout(old, omission), ...furtherCertificates(args)];
+      const asked =
+        old === undefined ? subjectNotes(args) : [...notesAbout(old, omission), ...furtherCertificates(args)];
       const reason = own === undefined ? 'its CSR is missing' : 'its CSR differs from the inputs';
       return ref === undefined ? asked : [{ level: 'missing', reason }, ...asked];
     },

@@ -7,6 +7,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { omitParts, omittedNames, type RequestInfo, requestIn } from '../../../device/certificate-files.ts';
 import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
+import { subjectOf } from '../../../device/kit/successor-contract.ts';
 import { saltBytes } from '../../../device/proof/material.ts';
 import { objectionTo, type RecordedRequest, requestOf, retiredAt } from '../../../gate/assessment/recorded.ts';
 import { CertificateFolder } from '../../../gate/certificates/certificate-folder.ts';
@@ -150,9 +151,10 @@ function causeOf(entry: RecordedRequest, given: Inputs, folder: RequestFolder): 
   const used = { ...REQUEST_INPUTS, ...usedInputs(entry) };
   const wanted = { ...REQUEST_INPUTS, ...carriedInputs(entry, given), ...given };
   const isFromText = followsInputs(entry);
-  if (isFromText && (wanted.without_csr === 'true' || !wanted.subject?.trim())) return undefined;
+  if (isFromText && wanted.without_csr === 'true') return undefined;
   if (given.rewrite_csr === 'true') return 'asked';
-  if (isFromText && (wanted.subject !== used.subject || wanted.names !== used.names)) return 'corrected';
+  if (isFromText && (subjectOf(wanted.subject) !== subjectOf(used.subject) || wanted.names !== used.names))
+    return 'corrected';
 
   const request = folder.requestOf(entry);
   const [before, now] = [omittedNames(used.csr_without), omittedNames(wanted.csr_without)];

@@ -61,8 +61,7 @@ export async function chooseRoutes(work: OpenMigration, keys: readonly SurveyedK
   );
   for (const [playbook, group] of doubtful) {
     const stage = await stageFor(work, playbook, group, facts.listed);
-    // The question about the subject of a CSR would hide that there can be no successor.
-    const { items } = await planStage(work, { ...stage, input: { ...stage.input, without_csr: 'true' } });
+    const { items } = await planStage(work, stage);
     const planned = new Map(items.map((item) => [nameOf(item), routeOfItem(item, playbook)]));
     for (const key of group) {
       const route = planned.get(locatorName(key.record.locator));
@@ -285,7 +284,6 @@ const INPUTS = [
   ['lacks-usage', 'usage'],
   ['lacks-hash', 'hash'],
   ['lacks-domains', 'domains'],
-  ['lacks-subject', 'subject'],
   ['lost-certificates', 'lost-certificates'],
   ['lost-restrictions', 'lost-restrictions'],
 ] as const;

@@ -3,7 +3,7 @@ import { conventionsOf } from '../../../device/conventions.ts';
 import type { DecisionField } from '../../../playbook/answers/decision-kinds.ts';
 import { isHashGuessed } from '../../../primitives/keys/hmac-hash.ts';
 import { neededUses } from '../../../primitives/keys/idle-uses.ts';
-import { type KeyRecord, locatorName, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
+import { type KeyRecord, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
 import { USAGE_COLUMN } from '../../../records/plans/key-list.ts';
 import { countsAsKey } from '../../status/key-total.ts';
 import { isReplaced, type SurveyedKey } from './survey.ts';
@@ -37,7 +37,6 @@ export function columnsToFill(survey: DeviceSurvey): readonly string[] {
     (hasFewerUses && (hasSeveralPurposes(record) || usesOf(record).includes('unwrap')));
   const isAsked = {
     'trust-statement': pairs.some(({ record }) => record.attributes.sign),
-    subject: pairs.some((key) => getsSuccessor(key) && !survey.certificates.has(locatorName(key.record.locator))),
     unused: workingKeysOf({ source: survey.source, keys }).length > 0,
     'hmac-hash':
       hasFixedPurposes && keys.some((key) => isHashGuessed(key.record, getsSuccessor(key) ? 'successor' : 'copy', {})),

@@ -7,7 +7,11 @@ import type { LoginGuard } from '../../../../src/adapters/pkcs11/login/login.ts'
 import { CKM, CKU } from '../../../../src/adapters/pkcs11/module/constants.ts';
 import type { KeyDevice } from '../../../../src/device/adapter.ts';
 import { KeyferryError } from '../../../../src/primitives/errors/keyferry-error.ts';
-import { spkiOfRequest } from '../../../../src/primitives/formats/certificates/certificate-request.ts';
+import {
+  spkiOfRequest,
+  verifiedRequestInfo,
+} from '../../../../src/primitives/formats/certificates/certificate-request.ts';
+import { nameFromText } from '../../../../src/primitives/formats/certificates/name-text.ts';
 import { type KeyRecord, type KeyRef, labelHex } from '../../../../src/primitives/keys/key-record.ts';
 import { Secret } from '../../../../src/primitives/keys/secret.ts';
 import { GENERIC_PERSONALITY } from '../../../../src/simulators/pkcs11/personality.ts';
@@ -284,11 +288,19 @@ describe('request-certificate', () => {
     });
   });
 
-  it('needs a subject if there is no old certificate', () =>
+  it.each([
+    ['tls', 'CN=tls'],
+    ['a, O=Other + "b"', 'CN=a\\, O=Other \\+ \\"b\\"'],
+    ['', 'CN=id 0a'],
+  ])('without a subject or an old certificate, the key "%s" asks for %s', (label, subject) =>
     withDevice({}, async (device) => {
-      const { result } = await request(device, join(dir, 'nobody.csr'), { subject: ' ' });
-      await expect(result).rejects.toMatchObject({ code: 'argument-invalid' });
-    }));
+      const { privateKey: key } = await makeSigningPair(device, 'P-256', { label, id: '0a' });
+      const path = join(dir, `unnamed-${label.length}.csr`);
+      await device.perform({ action: 'request-certificate', args: { key, path, subject: ' ' } });
+      const expected = Buffer.from(nameFromText(subject, ''));
+      expect(Buffer.from(verifiedRequestInfo(readFileSync(path, 'latin1')) ?? []).includes(expected)).toBe(true);
+    }),
+  );
 });
 
 it('CKM_ECDSA signs a digest where the device has no mechanism with a hash', async () => {
