@@ -150,7 +150,7 @@ export interface Finding {
    * For `block`. lost-certificates: the target cannot store the certificates, so the key could move without them.
    * weak-mechanism: the key could move if the operator allowed this mechanism. unproven-mechanism: a device lists the
    * mechanism, but neither a test nor a trial could show what it does. missing-folder: a folder for new files does not
-   * exist. refused-type: the target takes no key of this type. lacks-subject: only in stored plans, a CSR had no subject.
+   * exist. refused-type: the target takes no key of this type. lacks-subject: a stored plan had no subject for a CSR.
    * lacks-usage and lacks-hash: the new key can have only one usage or HMAC hash, and nobody has chosen it.
    * lacks-domains: nobody has chosen among the domains of a YubiHSM.
    * lost-restrictions: the key could move if the operator accepted a loss with allow-lost. unusable-key: the device

@@ -172,7 +172,7 @@ test('the certificate of a key on a YubiHSM gives the subject of the CSR, and it
   fixture.write('leave.csv', 'label,by,reason\nreused,Anna,its key was deleted long ago\n');
   fixture.describe(`leave: leave.csv\ninputs: { ${STATED} }\n${trusting('other', 'plain')}`);
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
-  expect((await fixture.keyferry('overview')).stdout).toContain('keyferry evidence');
+  expect((await fixture.keyferry('overview')).stdout).toContain('keyferry retire --step 2');
 });
 
 test('the survey sees the certificate of an exportable successor', async () => {

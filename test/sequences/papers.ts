@@ -19,7 +19,7 @@
  * | `edit trust add`, `remove` | a statement under `trust` names all keys of the job, or goes |
  * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
  * | `edit consent add USES`, `remove` | the input `allow_lost` names these uses, or goes |
- * | `edit without-switch-off add`, `remove` | the migration allows or forbids the retirement of keys that cannot be switched off |
+ * | `edit without-switch-off add`, `remove` | allows or forbids retiring keys that cannot be switched off |
  * | `edit unused add`, `remove` | the statement that no application uses these keys comes or goes |
  * | `edit approval add` | the migration asks for a quorum of two |
  * | `edit input NAME [VALUE]` | any other input gets this value, or goes |

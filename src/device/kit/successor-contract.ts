@@ -71,9 +71,6 @@ const writesRequest: typeof writesFileOfKey = (args, preview) =>
     ? [changes('file', args.path, 'Write it again, and keep an earlier CSR in the subfolder replaced')]
     : writesFileOfKey(args, preview);
 
-/** A CSR can be written again, so a key without a certificate is not held up by a question about its subject. */
-export const subjectOf = (chosen = ''): string => (chosen.trim() === '' ? 'CN={label}' : chosen);
-
 export const REQUEST_CERTIFICATE = {
   name: 'request-certificate',
   followsNewName: true,

@@ -4,7 +4,7 @@
  */
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** The ends of paths. `.ci/run` prints the time of each file: add one that takes a minute, or is slow and has few lines. */
+/** The ends of paths. `.ci/run` prints the time of each file: add a slow one, above all if it has few lines. */
 const SLOWEST = [
   '.night.test.ts',
   '.soak.test.ts',

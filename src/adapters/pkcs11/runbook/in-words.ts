@@ -4,7 +4,7 @@
  * differ between tools.
  */
 
-import { subjectOf } from '../../../device/kit/successor-contract.ts';
+import { subjectOf } from '../../../device/names/request-names.ts';
 import {
   isRunbookKey,
   type RunbookCall,

@@ -1,7 +1,8 @@
 /**
  * request-certificate writes a certificate signing request (CSR) for a private key. The key signs it inside the
  * device. The CSR asks for the same names and uses as the certificate of an older key, or for those in the
- * playbook, by default CN={label}. An existing file stays as it is, unless it is an outdated CSR of this key and `rewrite` is set.
+ * playbook, by default CN={label}. An existing file stays as it is, unless it is an outdated CSR of this key and
+ * `rewrite` is set.
  */
 
 import { constants, createPublicKey, verify } from 'node:crypto';
@@ -31,11 +32,11 @@ import type { LastingArgsOf } from '../../../primitives/schema/shape.ts';
 import { readRegularFile } from '../../../primitives/storage/read-file.ts';
 import { nameProblem } from '../../../primitives/storage/write-file.ts';
 import type { Finding, Outputs } from '../../adapter.ts';
-import { otherRequestNames } from '../../names/request-names.ts';
+import { otherRequestNames, subjectOf } from '../../names/request-names.ts';
 import { certificatesToReplace, oldInWords } from '../../returned-certificates.ts';
 import type { ActingConnection } from '../acting-device.ts';
 import { ABSENT, type Action, actionsOver, applied, block, done, note, routineNote } from '../action.ts';
-import { REQUEST_CERTIFICATE, subjectOf } from '../successor-contract.ts';
+import { REQUEST_CERTIFICATE } from '../successor-contract.ts';
 import { isSame, PublicFiles } from './public-file.ts';
 
 type Args = LastingArgsOf<typeof REQUEST_CERTIFICATE.input>;

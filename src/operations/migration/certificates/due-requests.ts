@@ -7,7 +7,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { omitParts, omittedNames, type RequestInfo, requestIn } from '../../../device/certificate-files.ts';
 import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
-import { subjectOf } from '../../../device/kit/successor-contract.ts';
+import { subjectOf } from '../../../device/names/request-names.ts';
 import { saltBytes } from '../../../device/proof/material.ts';
 import { objectionTo, type RecordedRequest, requestOf, retiredAt } from '../../../gate/assessment/recorded.ts';
 import { CertificateFolder } from '../../../gate/certificates/certificate-folder.ts';
