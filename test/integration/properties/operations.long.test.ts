@@ -72,6 +72,7 @@ async function working(trials: Trials): Promise<readonly Operation[]> {
 }
 
 const BLOCK = new Uint8Array(16);
+const CKM_RSA_X_509 = 0x3;
 
 const onToken = (token: string, { label, isPair }: Key): Promise<readonly Operation[]> =>
   onSoftHsm(token, async (module, session) => {
@@ -80,7 +81,7 @@ const onToken = (token: string, { label, isPair }: Key): Promise<readonly Operat
     if (key === undefined) throw new Error(`${token} has no key ${label}`);
     const values = { CLASS: CKO.SECRET_KEY, KEY_TYPE: CKK.AES, VALUE: randomBytes(32), WRAP: true, EXTRACTABLE: true };
     const other = await module.C_CreateObject(session, template(values));
-    const [cipher, wrap] = [{ type: isPair ? CKM.RSA_X_509 : CKM.AES_ECB }, { type: CKM.AES_KEY_WRAP_PAD }];
+    const [cipher, wrap] = [{ type: isPair ? CKM_RSA_X_509 : CKM.AES_ECB }, { type: CKM.AES_KEY_WRAP_PAD }];
     return await working({
       encrypt: () => module.encrypt(session, cipher, key, BLOCK),
       decrypt: () => module.decrypt(session, cipher, key, isPair ? new Uint8Array(256).fill(1) : BLOCK),
