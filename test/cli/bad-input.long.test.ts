@@ -67,11 +67,11 @@ describe('keyferry rejects a playbook', () => {
     ['names a step that comes later', edit('steps.wrapper.key }}", mech', 'steps.arrived.key }}", mech'), /arrived/],
     ['lacks an argument', edit(', purpose: wrapping }', ' }'), /the argument purpose is missing/],
     ['has an unknown argument', edit('modulus-bits:', 'modulus-bit:'), /modulus-bit.*\(did you mean modulus-bits\?\)/],
-    ['has CEL that does not parse', edit('where: key.class ==', 'where: key.class == =='), /bad\.yaml:27:\d+: /],
+    ['has CEL that does not parse', edit('where: key.class ==', 'where: key.class == =='), /bad\.yaml:31:\d+: /],
     [
       'compares values of different types',
       edit('key.class == "secret"', 'key.class == 5'),
-      /bad\.yaml:27:\d+: .*string == int/,
+      /bad\.yaml:31:\d+: .*string == int/,
     ],
     ['names an unknown field', edit('key.label.', 'key.lable.'), /key has no field lable \(did you mean label\?\)/],
     ['names an unknown input', edit('inputs.prefix', 'inputs.prefx'), /prefx.*did you mean prefix\?/],

@@ -66,7 +66,7 @@ test('the runs of retire read the escrow device, and keep a key whose copy has l
   expect(await fixture.labels('source')).toEqual([]);
 });
 
-test('only the escrow copy is exportable, and neither copy is enough without the other', async () => {
+test('the escrow copy must be exportable, and neither copy is enough without the other', async () => {
   const fixture = await oneKey('pkcs11', 'pkcs11', 'pkcs11');
   fixture.describe(ESCROW);
   await fixture.migrate(0);
@@ -78,7 +78,18 @@ test('only the escrow copy is exportable, and neither copy is enough without the
 
   // A copy that nobody can export takes the name on the escrow device.
   emptySpare(fixture);
-  await fixture.json(0, 'run', 'to-hsm', '--yes', '--device', 'target=spare', '-i', 'wrapping_bits=2048');
+  await fixture.json(
+    0,
+    'run',
+    'to-hsm',
+    '--yes',
+    '--device',
+    'target=spare',
+    '-i',
+    'wrapping_bits=2048',
+    '-i',
+    'extractable=false',
+  );
   const { stdout } = await fixture.keyferry('migrate', '--yes', '--json');
   expect(waits(JSON.parse(stdout))).toEqual(['escrow']);
   expect(await findings(fixture, 5)).toEqual({ 'no-escrow': 1 });

@@ -144,7 +144,10 @@ test('Enter agrees only to what can be undone, also on simulated devices', async
   const { cwd, piped } = await aFolder();
   await piped('simulator fill classic --count 1 --prefix payments-');
   const enter = (line: string) => runCli(line.split(' '), { cwd, columns: COLUMNS, isOnScreen: true, answer: '' });
-  expect(await enter('run classic-to-cloudhsm')).toMatchObject({ code: 2, stdout: expect.stringContaining('[y/N]') });
+  expect(await enter('run classic-to-cloudhsm -i extractable=false')).toMatchObject({
+    code: 2,
+    stdout: expect.stringContaining('[y/N]'),
+  });
   const { stdout } = await enter('plan classic-to-cloudhsm -i extractable=true');
   expect(stdout).toContain('Next: keyferry run classic-to-cloudhsm -i extractable=true -i prefix=payments-\n');
   expect((await enter('run classic-to-cloudhsm -i extractable=true')).code).toBe(0);

@@ -103,9 +103,9 @@ test.for(
 
 test('the copy of a renamed successor stays for its files too', async () => {
   const fixture = await withListedFiles();
-  fixture.write('keys.csv', `label,new-label\n${OLD_KEY},renamed\n`);
+  fixture.write('keys.csv', `label,new-label,extractable\n${OLD_KEY},renamed,true\n`);
   fixture.describe(`keys: keys.csv\n${LISTED}`);
-  await fixture.migrate(0, ...ALL, '-i', 'extractable=true');
+  await fixture.migrate(0, ...ALL);
   await fixture.migrate(0, ...addSecondMigration(fixture, STATED));
   editFile(fixture, 'devices.yaml', 'approvers:', `${simulated('fourth', 'pkcs11')}approvers:`);
   fixture.write('last.yaml', `keyferry: 1\nmigration: last\nfrom: third\nto: fourth\n${STATED}\n`);

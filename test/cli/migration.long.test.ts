@@ -110,8 +110,8 @@ describe('a migration', () => {
     expect(keys).toHaveLength(6);
     expect(keys[0]).toMatchObject({
       class: 'secret',
-      exportable: false,
-      attributes: { extractable: false, sensitive: true },
+      exportable: true,
+      attributes: { extractable: true, sensitive: true },
     });
 
     expect(JSON.parse((await keyferry('verify', '--json')).stdout).summary).toEqual({

@@ -71,6 +71,6 @@ test('the page gives no verdict without a check', async () => {
   const page = await wholePage(fixture);
   expect(page).toContain('No check of source is recorded, so nothing here shows that it can go.');
   expect(page).toContain('No run has followed a saved plan of the whole migration.');
-  expect(page).toContain('The records show no escrow copy');
+  expect(page).toContain('Runs have created 1 exportable copy on target');
   expect(page).toContain('What needs attention Keep source until a new check says that it can go.');
 });

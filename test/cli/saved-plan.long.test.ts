@@ -241,7 +241,7 @@ describe('the plan file', () => {
     await fixture.json(0, 'plan', 'show', 'friday.plan', '--html', 'friday.html');
     const page = read(fixture, 'friday.html');
     expect(page).toMatch(
-      /What will happen.*What cannot be undone.*never be exported.*What needs consent.*--allow-plaintext.*What stays behind/s,
+      /What will happen.*What cannot be undone.*A rollback keeps.*What needs consent.*--allow-plaintext.*What stays behind/s,
     );
     expect(page).not.toContain('<b>ledger');
     const { rows } = JSON.parse(/type="application\/json">(.*?)<\/script>/s.exec(page)?.[1] ?? '');

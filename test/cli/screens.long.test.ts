@@ -34,13 +34,16 @@ test('a plan begins with what cannot be undone, and a terminal shows the routine
   for (const pattern of [...ROUTINE, /throw-away/, /of 7 keys/]) expect(plan).not.toMatch(pattern);
   const verbose = await onTerminal(fixture, 'migrate', '--dry-run', '--verbose');
   const piped = (await fixture.keyferry('migrate', '--dry-run')).stdout;
-  for (const pattern of ROUTINE) expect([verbose, piped]).toEqual(Array(2).fill(expect.stringMatching(pattern)));
+  expect([verbose, piped].map((text) => ROUTINE.map((pattern) => pattern.test(text)))).toEqual([
+    [true, true],
+    [false, true],
+  ]);
 
-  fixture.describe('inputs: { wrapping_bits: 2048, extractable: true }');
-  expect(await onTerminal(fixture, 'migrate', '--dry-run')).not.toContain('Cannot be undone');
   fixture.describe(QUICK);
+  expect(await onTerminal(fixture, 'migrate', '--dry-run')).not.toContain('Cannot be undone');
+  fixture.describe('inputs: { wrapping_bits: 2048, extractable: false }');
   const migrated = await onTerminal(fixture, 'migrate', '--yes');
-  expect(migrated.split('\n')[1]).toBe(`${locked} write this under inputs in migration.yaml: extractable: true`);
+  expect(migrated.split('\n')[1]).toBe(locked);
   for (const pattern of [...ROUTINE, /canary:/]) expect(migrated).not.toMatch(pattern);
 
   const first = await onTerminal(fixture, 'retire', '--step', '1', '--yes', '--verbose');

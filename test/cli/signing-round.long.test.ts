@@ -13,7 +13,7 @@ class Office extends MigrationFixture {
     const office = new Office();
     await office.fill('app-', 3);
     office.write('keys.csv', 'label,wave\napp-0001,pilot\napp-0002,1\napp-0003,1\n');
-    office.describe('keys: keys.csv\napproval: { quorum: 2 }\ninputs: { wrapping_bits: 2048 }');
+    office.describe('keys: keys.csv\napproval: { quorum: 2 }\ninputs: { wrapping_bits: 2048, extractable: false }');
     return office;
   }
 

@@ -269,6 +269,9 @@ test('its public key shows a signer after step 1, although the state directory i
   expect(await fixture.labels('source', 'key.sign')).toEqual([]);
   rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
   await fixture.json(0, 'run', 'replace-signing-keys', '-i', 'prefix=ksk', '-i', 'folder=requests', '--yes');
+  // Nothing shows any more that the old key could sign, as its successor can.
+  expect((await check(fixture, 5)).counts).toEqual({ 'lost-restriction': 1 });
+  fixture.describe(INPUTS.replace(' }', ', allow_lost: "unwrap,purpose" }'));
   expect((await check(fixture, 5)).counts).toEqual({ 'open-trust': 1 });
 });
 

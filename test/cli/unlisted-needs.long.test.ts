@@ -41,7 +41,18 @@ test('without the state directory, AWS KMS still keeps the last device with an e
   await fixture.fill('payments-ec-', 1, { type: 'ec-p256' });
   fixture.describe(`escrow: spare\ninputs: { ${LOSSES}, wrapping_bits: 2048 }`);
   await fixture.migrate(0);
-  await fixture.json(0, 'run', 'to-hsm', '--device', 'target=third', '-i', 'wrapping_bits=2048', '--yes');
+  await fixture.json(
+    0,
+    'run',
+    'to-hsm',
+    '--device',
+    'target=third',
+    '-i',
+    'wrapping_bits=2048',
+    '-i',
+    'extractable=false',
+    '--yes',
+  );
   expect(await counts(fixture, 5, '--home', 'a')).toEqual({ same: 1, 'not-comparable': 1 });
 
   rmSync(join(fixture.dir, 'migration.yaml'));

@@ -62,10 +62,10 @@ const KINDS = {
   'aes-wrap': ['wrap-key', 'generate-wrap-key', 'aes256-ccm-wrap'],
 } as const;
 
-/** On another YubiHSM, the new key must have the same rights, except that it is not exportable. */
+/** On another YubiHSM, the new key must have the same rights. */
 async function sameRights(client: DeviceClient, type: ObjectTypeName, id: number): Promise<Outcome> {
   const { capabilities, delegatedCapabilities, domains } = await client.info(type, id);
-  const rights = { capabilities: capabilities & ~capabilityMask([EXPORTABLE]), delegatedCapabilities, domains };
+  const rights = { capabilities, delegatedCapabilities, domains };
   return async (fixture, target) => {
     if (target === 'yubihsm') expect(await onTarget(fixture, (each) => each.info(type, id))).toMatchObject(rights);
   };

@@ -14,7 +14,9 @@ const adopted = preparedOnce(async () => {
   await generateSecret(fixture, 'new', { device: 'target', attributes: { EXTRACTABLE: false } });
   fixture.write('keys.csv', 'label,adopt-successor\nold,new\n');
   fixture.describe(`keys: keys.csv\ninputs: { ${ELSEWHERE} }`);
-  expect((await fixture.keyferry('migrate', '--yes')).stdout).toContain('its adopted successor lacks sign, copyable');
+  expect((await fixture.keyferry('migrate', '--yes')).stdout).toContain(
+    'its adopted successor differs in sign, copyable',
+  );
   return fixture;
 });
 

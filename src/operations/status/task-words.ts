@@ -190,11 +190,11 @@ function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
 }
 
 function lostRestrictions(task: Task): string {
-  const state = task.objects.every(({ hasArrived }) => hasArrived) ? 'arrived' : 'can move only';
-  const gain = task.values.includes(GAIN_CONSENT)
-    ? ` Without ${GAIN_CONSENT}, a new key can do more than its old key.`
-    : '';
-  return `${which(task, 'key')} ${state} without ${task.values.join(', ')}.${gain} Accept that with allow-lost, or give ${them(task)} the disposition "leave".`;
+  const hasArrived = task.objects.every((each) => each.hasArrived);
+  const words = task.values.filter((word) => word !== GAIN_CONSENT).join(', ');
+  const gain = `with a new key that can do more (${GAIN_CONSENT})`;
+  const how = [words && `without ${words}`, task.values.includes(GAIN_CONSENT) && gain].filter(Boolean).join(', and ');
+  return `${which(task, 'key')} ${hasArrived ? 'arrived' : 'can move only'} ${how}. Accept that with allow-lost, or give ${them(task)} the disposition "leave".`;
 }
 
 function lostUses(task: Task): string {

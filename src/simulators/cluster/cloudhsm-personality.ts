@@ -227,6 +227,7 @@ export function cloudhsmPersonality(
       CKA.DERIVE_TEMPLATE,
       CKA.START_DATE,
       CKA.END_DATE,
+      CKA.COPYABLE,
       // Cakeys could not read it.
       CKA.KEY_GEN_MECHANISM,
     ],

@@ -71,7 +71,7 @@ export const KMS_TWIN: TwinBuilder = {
       store.change(() => ({
         entries: kmsKeys.flatMap((original) => {
           const key = store.key(original.id);
-          return key === undefined ? [] : furnished(key, original, { secret: store.secret, sources });
+          return key === undefined ? [] : furnished(key, original, { secret: store.secret, sources, serial });
         }),
         result: null,
       }));
@@ -87,11 +87,12 @@ const digestOf = (record: DeviceKey): string =>
 
 interface Furnishing {
   readonly secret: Buffer;
+  readonly serial: string;
   /** The keys of the other devices, by the digest that keyferry puts into SOURCE_TAG. */
   readonly sources: ReadonlyMap<string, TwinCopy>;
 }
 
-function furnished(key: KeyRecord, original: KmsKeySurroundings, { secret, sources }: Furnishing): Entry[] {
+function furnished(key: KeyRecord, original: KmsKeySurroundings, { secret, sources, serial }: Furnishing): Entry[] {
   const { id, description, state, deletionMs, isMultiRegion } = original;
   const source = sources.get(original.tags[SOURCE_TAG] ?? '');
   const bytes = source === undefined ? null : Buffer.from(source.material);
@@ -112,7 +113,7 @@ function furnished(key: KeyRecord, original: KmsKeySurroundings, { secret, sourc
           state !== 'pending-deletion'
             ? null
             : { atMs: dueMs, windowDays: Math.max(SHORTEST_WINDOW_DAYS, Math.ceil((dueMs - nowMs) / DAY_MS)) },
-        policy: original.policy ?? key.policy,
+        policy: original.policy === null ? key.policy : forOwnAccount(original.policy, placeOf(serial)),
         tags: Object.entries(source === undefined ? original.tags : tagsFor(original.tags, digestOf(source.twin))),
         materials: state === 'without-material' ? [] : materials,
       },
@@ -122,6 +123,10 @@ function furnished(key: KeyRecord, original: KmsKeySurroundings, { secret, sourc
     ),
   ];
 }
+
+/** The statement for the real account is what gives IAM its access, so the twin needs it for its own account. */
+const forOwnAccount = (policy: string, { account }: AccountRegion): string =>
+  policy.replaceAll(/(?<=:iam::)\d{12}(?=:root")/g, (real) => (accountsFor(real).account === account ? account : real));
 
 const DAY_MS = 86_400_000;
 /** ScheduleKeyDeletion accepts 7 to 30 days. */

@@ -32,7 +32,7 @@ export async function expectMigrated(
 export function expectMoved(fixture: Fixture, before: readonly SeenKey[], moved: readonly SeenKey[]): void {
   const target = keysOn(fixture, 'cluster');
   expect(target.map(identity).sort()).toEqual(moved.map(identity).sort());
-  expect(target.filter((key) => key.extractable || !key.sensitive)).toEqual([]);
+  expect(target.filter((key) => !key.extractable || !key.sensitive)).toEqual([]);
   expect(keysOn(fixture, 'classic').map(identity).sort()).toEqual(before.map(identity).sort());
 }
 
