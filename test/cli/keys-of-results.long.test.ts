@@ -106,7 +106,7 @@ test('the copy of a renamed successor stays for its files too', async () => {
   fixture.write('keys.csv', `label,new-label,extractable\n${OLD_KEY},renamed,true\n`);
   fixture.describe(`keys: keys.csv\n${LISTED}`);
   await fixture.migrate(0, ...ALL);
-  await fixture.migrate(0, ...addSecondMigration(fixture, STATED));
+  await fixture.migrate(0, ...addSecondMigration(fixture, STATED), '-i', 'extractable=false');
   editFile(fixture, 'devices.yaml', 'approvers:', `${simulated('fourth', 'pkcs11')}approvers:`);
   fixture.write('last.yaml', `keyferry: 1\nmigration: last\nfrom: third\nto: fourth\n${STATED}\n`);
   await fixture.migrate(4, '--migration', 'last.yaml');

@@ -23,7 +23,7 @@ test('a YubiHSM is left for Vault, and its statement counts only after the cut-o
   const fixture = between('yubihsm', 'vault');
   await fixture.fill('aes-', 1, HELD);
   for (const type of ['ec-p384', 'rsa-2048']) await fixture.fill(`${type}-`, 1, { type, ...HELD });
-  fixture.describe(`inputs: { ${STATED} }\n${trusting('ec-p384-0001', 'rsa-2048-0001')}`);
+  fixture.describe(`inputs: { ${STATED}, allow_lost: purpose }\n${trusting('ec-p384-0001', 'rsa-2048-0001')}`);
   const first = await fixture.migrate(4);
   expect([work(first), waits(first)]).toEqual([{ replace: 1, 'replace-pairs': 2 }, ['cut-over']]);
   expect(verifyRequests(fixture)).toHaveLength(2);

@@ -12,7 +12,7 @@ import { NO_QUOTAS, SETTLED_AT_ONCE } from '../support/kms/kms-route-files.ts';
 import { MigrationFixture } from '../support/migration/migration-fixture.ts';
 
 const MAX_COMMANDS = 8;
-const MAX_LINES = 33;
+const MAX_LINES = 34;
 
 class Newcomer {
   readonly fixture = new MigrationFixture();

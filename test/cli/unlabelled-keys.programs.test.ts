@@ -75,10 +75,10 @@ test('the CSR that an earlier release has written is neither lost nor written ag
   expect(names).toEqual(['-0b.csr', '.csr', 'billing.pub.pem', 'payroll.pub.pem']);
 });
 
-test('the plan counts a listed key without a label, and asks for new-label if Vault needs a name', async () => {
+test('the plan counts a listed key without a label, and Vault takes the name of its certificate', async () => {
   const fixture = withKeys({ '0a': 'payroll' }, 'vault');
   fixture.write('keys.csv', 'id\n0a\n');
   const { stdout } = await fixture.keyferry('plan', 'replace-signing-keys', '--keys', 'keys.csv', '-i', 'folder=.');
-  expect(stdout).toMatch(/payroll.*new-label/s);
+  expect(stdout).toMatch(/will be replaced:\n.*\npayroll .*1 of 1 keys will be replaced/s);
   expect(stdout).not.toContain('the list names');
 });

@@ -13,7 +13,15 @@ import type { RunResult } from '../../src/workflows/engine.ts';
 import { camera } from '../support/engine/crash-images.ts';
 import { expectMigrated, expectMoved } from '../support/engine/engine-end-state.ts';
 import { type Fixture, keysOn, newFixture, restoreHome } from '../support/engine/engine-fixture.ts';
-import { changed, EVERY_WRITE, journalOf, mainPlaybook, resume, run } from '../support/engine/engine-harness.ts';
+import {
+  changed,
+  EVERY_WRITE,
+  inputsOf,
+  journalOf,
+  mainPlaybook,
+  resume,
+  run,
+} from '../support/engine/engine-harness.ts';
 import { runOn } from '../support/engine/engine-runs.ts';
 import { everyNth, sized } from '../support/runner/sizes.ts';
 
@@ -140,7 +148,8 @@ describe('a run that is refused and stopped while it cleans up', () => {
     const before = keysOn(fixture, 'classic');
     const { images, tuning } = camera(fixture);
     const defects = { cluster: { defects: ['unwrapped-extractable'] } };
-    const whole = await run(fixture, { tuning, devices: defects });
+    const inputs = { ...(await inputsOf(mainPlaybook())), extractable: 'false' };
+    const whole = await run(fixture, { tuning, devices: defects, inputs });
     expect(whole).toMatchObject({ state: 'failed', error: { code: 'canary-failed' } });
     for (const image of images.filter((_, index) => index % sized(9, 3) === 0)) {
       const result = await takeUp(image.fixture, whole.run, { devices: defects });

@@ -26,6 +26,7 @@ import {
 import {
   changed,
   EVERY_WRITE,
+  inputsOf,
   journalOf,
   mainPlaybook,
   planOf,
@@ -219,16 +220,17 @@ describe('an unwrapping key that was not generated on the target', () => {
 
 describe('a device that makes arrived keys extractable', () => {
   const defects = { unwrappedExtractable: true };
+  const locking = async () => ({ inputs: { ...(await inputsOf(mainPlaybook())), extractable: 'false' } });
 
   it('fails the canary, and no real key is touched', async () => {
-    const { fixture, before, result, devices } = await runOn({ cluster: { defects } });
+    const { fixture, before, result, devices } = await runOn({ cluster: { defects } }, await locking());
     expect(result).toMatchObject({ state: 'failed', exitCode: 1, error: { code: 'canary-failed' }, leftovers: [] });
     expect(devices.calls('classic', 'C_WrapKey')).toBe(1);
     expectUntouched(fixture, before);
   });
 
   it('fails the first key if there is no canary, and the run deletes that key and starts no other', async () => {
-    const stubbed = await runOn({ cluster: { defects } }, { playbook: withoutCanary() });
+    const stubbed = await runOn({ cluster: { defects } }, { playbook: withoutCanary(), ...(await locking()) });
     expect(stubbed.result).toMatchObject({
       state: 'paused',
       exitCode: 1,

@@ -123,7 +123,7 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a KEK is retired although its copy in Vault cannot unwrap',
-    replacements: [['gate/copy/weakness.js', 'lostUses(uses, copy.attributes)', '[]']],
+    replacements: [['device/properties/compare-keys.js', '...useDifferences(old, next),', '']],
     sequence: { theme: 'to-vault', victim: 'kek', start: 1, steps: ['retire 1'] },
     violation: /^loss: payments-kek was [\w ]+, although no copy can (un)?wrap/,
   },

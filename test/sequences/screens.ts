@@ -116,6 +116,9 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   // A token has every use, but no place for the separate HMAC key of a Vault key.
   if (losses.length > 0 && (!isToken(fixture.kindOf('target')) || losses.every((loss) => loss === 'hmac')))
     steps.push(`edit consent add ${[...new Set([...(papers?.consent ?? []), ...losses])].join()}`);
+  // The successor encrypts because a screen has asked for that, or because its device has no key that only decrypts.
+  if (GAINED_ENCRYPTION.test(screen))
+    steps.push(`edit consent add ${[...new Set([...(papers?.consent ?? []), 'purpose'])].join()}`);
   for (const path of new Set(screen.match(FILE_IN_THE_WAY))) steps.push(`discard ${path}`);
   if (!steps.some((step) => step.startsWith('keyferry rollback'))) {
     for (const label of new Set(screen.match(ONLY_DECRYPTS))) steps.push(`let encrypt ${label}`);
@@ -146,7 +149,8 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
 
 const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this command: keyferry run )\S+/g;
 const ALLOWED_LOSSES =
-  /(?<=allow[-_]lost: ")(?:(?:wrap|unwrap|modifiable|hmac),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
+  /(?<=allow[-_]lost: ")(?:(?:wrap|unwrap|modifiable|hmac|purpose),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
+const GAINED_ENCRYPTION = /its\s+successor\s+on\s+\S+\s+can\s+encrypt,\s+which/;
 const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the device/;
 const FORGOTTEN_ENCRYPTION = /no longer lets .*\) encrypt\b/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;

@@ -38,6 +38,10 @@ function withoutDefaultPrefix(surface: Record<Section, Entries>): Record<Section
   return { ...surface, playbooks, required };
 }
 
+/** These inputs still take every value that they took, and the changelog says what their defaults have become. */
+const REDEFINED =
+  /^(?!import-plaintext-key|replace-)[\w-]+: input (extractable(: boolean| default false)|signature default "pss")$/;
+
 describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
   'the surface of release %s',
   (release) => {
@@ -49,7 +53,7 @@ describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f9
       ['playbooks', () => playbookInputs().entries],
       ['actions', () => actionArguments().entries],
     ] as const)('has all of its %s', (section, current) => {
-      expect(missing(released[section], current())).toEqual([]);
+      expect(missing(released[section], current()).filter((entry) => !REDEFINED.test(entry))).toEqual([]);
     });
 
     test('has all JSON fields, and all CSV columns in their places', async () => {

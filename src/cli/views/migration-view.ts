@@ -11,6 +11,7 @@ import { firstNames } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { DIFF_TITLE } from '../../records/plans/difference-sentences.ts';
 import { LATER_EFFECTS } from '../../records/plans/effects.ts';
+import { furtherDifferences } from '../../records/plans/final-sentences.ts';
 import { obstacleSentences } from '../../records/plans/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../records/plans/work.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -186,9 +187,11 @@ function mergedNotes(sentences: readonly string[], stages: readonly StageDocumen
 }
 
 /** If several stages have such sentences, each names its playbook, because the stages have different keys. */
-function differenceLines(stages: readonly StageDocument[], isVerbose: boolean): string[] {
+function differenceLines(stages: readonly StageDocument[], isVerbose: boolean, isShort: boolean): string[] {
+  const sentencesOf = (stage: StageDocument): readonly string[] =>
+    isShort ? furtherDifferences({ differences: stage.diff }) : (isVerbose ? stage : stage.notable).differences;
   const differing = stages
-    .map((stage) => ({ playbook: stage.playbook, sentences: (isVerbose ? stage : stage.notable).differences }))
+    .map((stage) => ({ playbook: stage.playbook, sentences: sentencesOf(stage) }))
     .filter(({ sentences }) => sentences.length > 0);
   const lines = differing.flatMap(({ playbook, sentences }) =>
     sentences.map((sentence) => ({ sentence, end: differing.length > 1 ? ` (${playbook})` : '' })),
@@ -207,7 +210,7 @@ export async function showMigrationPlan(
   const final = (plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone)).map(
     (sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(sentence)}`,
   );
-  const differences = differenceLines(working, options.verbose === true);
+  const differences = differenceLines(working, options.verbose === true, isShort);
   const copiesObjects = plan.stages.some(({ stage }) => stage === 'objects');
   const notes = working.flatMap((stage) =>
     stage.isLater && !isConverting(stage.stage)

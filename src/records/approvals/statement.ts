@@ -15,7 +15,7 @@ import { readRegularFile } from '../../primitives/storage/read-file.ts';
 import { writeWholeFile } from '../../primitives/storage/write-file.ts';
 import type { ApprovalSubject } from '../journal/entry.ts';
 import { finalEffectSentences, lastingEffectLines } from '../plans/effects.ts';
-import { differencesToSign, finalSentences } from '../plans/final-sentences.ts';
+import { finalSentences, furtherDifferences } from '../plans/final-sentences.ts';
 import { fixedUsageSentences, isLostUse } from '../plans/lost-uses.ts';
 import { hasOwnPlaybook, migrationOf, type PlanHead, stageOf } from '../plans/model.ts';
 import { nounOf, workOf } from '../plans/work.ts';
@@ -176,7 +176,7 @@ export function subjectOf(
     quotedTrust(plan),
     plan.grounds ?? [],
     lossesToSign(final, [plan]),
-    differencesToSign(plan, isStage ? undefined : (each) => each.usage !== undefined && isLostUse(each)),
+    furtherDifferences(plan, isStage ? undefined : (each) => each.usage !== undefined && isLostUse(each)),
   ].flat();
   const isOfFiles = nounOf(plan) === 'file';
   const devices = plan.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`);

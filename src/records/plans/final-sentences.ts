@@ -46,6 +46,9 @@ export const notableDifferences = ({ differences = [] }: Pick<PlanHead, 'differe
     (each) => isFinal(each) && (!isLocking(each) || each.isRequested === true),
   );
 
-/** Approvers read the `finalSentences` too, and some devices sign only a few kilobytes. */
-export const differencesToSign = ({ differences = [] }: PlanHead, isSaid = isFinal): readonly string[] =>
+/** The part of the diff that the `finalSentences` lack, for a terminal and for the text that approvers sign. */
+export const furtherDifferences = (
+  { differences = [] }: Pick<PlanHead, 'differences'>,
+  isSaid = isFinal,
+): readonly string[] =>
   differenceSentences(differences.filter((each) => each.effect !== undefined && hasEffect(each) && !isSaid(each)));

@@ -131,7 +131,7 @@ describe('the IAM policy', () => {
       const policy = printedIamPolicy().replace(action, 'kms:Encrypt');
       const fixture = new DekFixture(simulated('source', 'pkcs11') + kmsEntry(policy));
       await addKek(fixture);
-      fixture.describe('deks: deks.csv');
+      fixture.describe('deks: deks.csv\ninputs: { allow_lost: purpose }');
       expect(await failureOf(fixture, '--allow-plaintext')).toContain(
         'is not allowed to kms:ReEncryptFrom and kms:ReEncryptTo',
       );

@@ -75,7 +75,7 @@ test('no key moves if the canary of one kind fails', async () => {
 \n# Runs at the end`,
     ),
   );
-  const { code, stdout, stderr } = await fixture.keyferry('run', 'fussy.yaml', '--yes');
+  const { code, stdout, stderr } = await fixture.keyferry('run', 'fussy.yaml', '--yes', '-i', 'extractable=false');
   expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('the throw-away ec P-384 key did not pass')]);
   expect([await labelsOn(fixture, 'source'), await labelsOn(fixture, 'target')]).toEqual(['aes,ec,ec', '']);
 });

@@ -59,7 +59,10 @@ decisions: [{ keys: [Fixed Private Key], trust-statement: "all verifiers have th
 
   const plan = await fixture.migrate(0);
   expect(waits(plan)).toEqual([]);
-  expect(plan.stages.flatMap(({ diff }) => diff).filter(({ effect }) => effect !== 'none')).toEqual([]);
+  // CloudHSM has no C_SignRecover.
+  expect(plan.stages.flatMap(({ diff }) => diff).filter(({ effect }) => effect !== 'none')).toMatchObject([
+    { attribute: 'sign-recover', names: ['RSA Private Key'] },
+  ]);
   await fixture.retire(0, 1);
   await fixture.retire(0, 2);
   await fixture.retire(4, 3, '--skip-wait');

@@ -70,7 +70,7 @@ function writeWithUses(
 }
 
 const CKO_DATA = 0;
-const CKA_COPYABLE = 0x171;
+const CKA_MODIFIABLE = 0x170;
 
 function writeData(token: Handle, label: string, value: Buffer): void {
   module.create(token, [
@@ -164,7 +164,7 @@ test('agrees with verify about a copy that has lost a restriction', async () => 
   const [key, uses] = [anAesKey('guarded'), [CK.ENCRYPT, CK.DECRYPT]];
   writeWithUses(OLD, key, uses, [
     [CK.EXTRACTABLE, true],
-    [CKA_COPYABLE, false],
+    [CKA_MODIFIABLE, false],
   ]);
   const roles = ['--device', 'source=classic', '--device', 'target=cluster'];
   expect(await keyferry('run', 'hsm-to-hsm', '--yes', ...roles)).toMatchObject({ code: 0 });
@@ -172,7 +172,10 @@ test('agrees with verify about a copy that has lost a restriction', async () => 
   for (const copy of module.objects(NEW)) module.destroy(NEW, copy);
   writeWithUses(NEW, key, uses);
   expect(await check('cluster')).toEqual([5, { guarded: 'lost-restriction' }]);
-  expect(await keyferry('verify')).toMatchObject({ code: 5, stdout: expect.stringContaining('restriction copyable') });
+  expect(await keyferry('verify')).toMatchObject({
+    code: 5,
+    stdout: expect.stringContaining('restriction modifiable'),
+  });
 });
 
 test('shows and stores no PIN, no key and no content of a data object', async () => {

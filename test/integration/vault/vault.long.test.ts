@@ -108,7 +108,17 @@ test('AES, HMAC, RSA and EC keys move from SoftHSM to Vault and back, and openss
     'a aes': expect.stringMatching(/^move.*a_x20_aes/),
     padded: expect.stringMatching(/^block/),
   });
-  const { run } = await fixture.json('run', 'to-vault', '--yes', '-i', 'prefix=a', '-i', 'exportable=true');
+  const { run } = await fixture.json(
+    'run',
+    'to-vault',
+    '--yes',
+    '-i',
+    'prefix=a',
+    '-i',
+    'exportable=true',
+    '-i',
+    'allow_lost=purpose',
+  );
   expect((await fixture.json('verify', String(run))).summary).toEqual({ same: 4, different: 0, notCompared: 0 });
   expect(await server.names('transit')).toEqual(['a-ec', 'a-hmac', 'a-rsa', 'a_x20_aes']);
 

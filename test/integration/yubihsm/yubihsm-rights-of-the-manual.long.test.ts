@@ -114,7 +114,7 @@ describe.each(
     await logIn(fixture, 'target', NEW, keys);
     await fixture.migrate(0);
     expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true, counts: { same: keys.length } });
-    expect(usesOn(fixture, 'target')).toEqual(onlyTheirOwn(keys));
+    expect(usesOn(fixture, 'target')).toEqual(usesOn(fixture, 'source'));
   });
 });
 

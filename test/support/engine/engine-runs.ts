@@ -29,7 +29,7 @@ export async function runOn(modules: Modules, options: StubbedRunOptions = {}): 
   const before = keysOn(fixture, 'classic');
   const playbook: Playbook = options.playbook ?? mainPlaybook();
   const sound = await openDevices(fixture);
-  const plan = await planOf(sound, playbook);
+  const plan = await planOf(sound, playbook, options.inputs);
   await sound.close();
   const devices = await openModules(fixture, modules);
   try {

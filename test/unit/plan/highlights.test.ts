@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { finalSentences, notableDifferences, notableNotes } from '../../../src/plan/forecast/highlights.ts';
-import { differencesToSign } from '../../../src/records/plans/final-sentences.ts';
+import { furtherDifferences } from '../../../src/records/plans/final-sentences.ts';
 import { aPlanHead, aPlanItem, aRecord } from '../../support/journal/report-journal.ts';
 
 const flipped = (attribute: string, from: boolean, reason: string) =>
@@ -34,7 +34,7 @@ test('lost uses and locked copies are final, and no other difference gets lost',
     '1 key can do less: wrap, derive true -> false.',
     gain,
   ]);
-  expect(differencesToSign(head)).toEqual([gain]);
+  expect(furtherDifferences(head)).toEqual([gain]);
 });
 
 test('a routine note is left out, unless it carries a warning', () => {

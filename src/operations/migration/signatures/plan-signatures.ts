@@ -34,7 +34,7 @@ import {
 } from '../../../records/approvals/statement.ts';
 import { decisionsIn } from '../../../records/plans/decision.ts';
 import { oldKeysSentence } from '../../../records/plans/effects.ts';
-import { differencesToSign } from '../../../records/plans/final-sentences.ts';
+import { furtherDifferences } from '../../../records/plans/final-sentences.ts';
 import { type MigrationPlan, promisedItems, sizeOf } from '../../../records/plans/migration-plan.ts';
 import { itemName } from '../../../records/plans/model.ts';
 import { GET_NEW_CSR, onlyWritesRequests } from '../../../records/plans/rewriting.ts';
@@ -219,7 +219,7 @@ function subjectOf(plan: MigrationPlan): PlanRequest['about'] {
     ...working.map(({ stage, own }, at) => `Stage ${at + 1}: ${stageInWords(stage, head)} ${effectsToSign(own)}`),
     ...decisionsToSign(plan),
     ...lossesToSign(finalSentencesOfAll(heads), heads),
-    ...heads.flatMap((own) => differencesToSign(own)),
+    ...heads.flatMap((own) => furtherDifferences(own)),
     oldKeysSentence(
       head.from,
       working.flatMap(({ own }) => own.effects ?? []),

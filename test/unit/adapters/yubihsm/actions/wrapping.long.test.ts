@@ -377,12 +377,10 @@ describe('unwrap-key', () => {
     const unwrapper = pair.outputs.private_key as KeyRef;
     const wrapped = await wrapFor(target, unwrapper, new Uint8Array(32).fill(7));
     const args = { 'wrapped-key': wrapped, 'unwrapping-key': unwrapper, like: FOREIGN, domains: '1' };
-    expect((await target.differences?.('unwrap-key', [args]))?.flat()).toContainEqual({
-      object: 'key',
-      attribute: 'wrap',
-      from: 'true',
-      reason: 'token does not support this use for such a key',
-    });
+    const record = { ...FOREIGN.locator, locator: FOREIGN.locator, attributes: { encrypt: true, wrap: true } };
+    expect(await target.differences?.('unwrap-key', [{ ...args, like: { ...FOREIGN, record } }])).toMatchObject([
+      [{ attribute: 'wrap', from: 'true', to: 'false', effect: 'can-do-less' }],
+    ]);
     expect(await findingsOf(target, 'unwrap-key', args)).toEqual([
       'note: its id aabbccddeeff00112233 is not possible on a YubiHSM (four hex digits), so the new key gets a free id',
     ]);
