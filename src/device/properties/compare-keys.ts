@@ -159,7 +159,7 @@ export function consentTo({ attribute, effect }: Pick<KeyDifference, 'attribute'
   if (effect === 'none' || isOperation(attribute)) return null;
   if (isRestriction(attribute)) return attribute;
   if (effect === 'can-do-more') return GAIN_CONSENT;
-  // A copy that is locked or sensitive cannot be repaired, so keeping its old key would help nobody.
+  // A copy that is only locked or sensitive raises no question.
   return isUse(attribute) ? attribute : null;
 }
 

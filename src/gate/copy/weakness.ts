@@ -124,7 +124,7 @@ const wordsFor = (differences: readonly KeyDifference[]): readonly string[] => [
   ...new Set(differences.flatMap((each) => consentTo(each) ?? [])),
 ];
 
-/** The words that accept differences. `differs` has those from the playbook, and `allowed` those from people. */
+/** These words accept differences. `differs` has those from the playbook, and `allowed` those from people. */
 export interface Consent {
   readonly differs?: readonly string[] | undefined;
   readonly allowed?: readonly string[] | undefined;

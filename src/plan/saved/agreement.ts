@@ -128,7 +128,7 @@ function listingDifference(was: KeySource, is: KeySource, { head, playbook }: Te
     cells.push(['hmac-hash', decidedIn(was, 'hmac-hash'), decidedIn(is, 'hmac-hash')]);
   if (was.record.class === 'private' && Object.hasOwn(inputs, 'subject'))
     cells.push(['subject', decidedIn(was, 'subject'), decidedIn(is, 'subject')]);
-  if (Object.hasOwn(inputs, 'extractable'))
+  if (Object.hasOwn(inputs, 'extractable') || Object.hasOwn(inputs, 'exportable'))
     cells.push(['extractable', decidedIn(was, 'extractable'), decidedIn(is, 'extractable')]);
   const [name, , value] = cells.find(([, before, now]) => before !== now) ?? [];
   if (name !== undefined) return `its ${name} is now ${value ?? 'empty'}`;

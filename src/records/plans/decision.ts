@@ -94,6 +94,8 @@ type Inputs = Readonly<Record<string, unknown>>;
 export function inputsFor(inputs: Inputs, listing: Listing): Inputs {
   let own = inputs;
   for (const { kind, value } of decisionsIn(listing)) {
+    // The playbooks for Vault have another name for this input. No decision makes a copy there exportable.
+    if (kind === 'extractable' && value === 'false' && inputs.exportable === true) own = { ...own, exportable: false };
     const name = kind === 'disposition' && value === 'destroy' ? 'without_successor' : DECISION_KINDS[kind].input;
     if (name === undefined || !Object.hasOwn(inputs, name)) continue;
     const words = kind === 'allow-lost' ? [...new Set([inputs[name], value].flatMap(lossesIn))].join(',') : value;

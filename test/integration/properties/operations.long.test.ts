@@ -151,7 +151,10 @@ test.each(everyNth(2, ROWS))(
   async ({ target, kind, choice }) => {
     const [source, other] = [newToken('source'), await newTarget(target)];
     // A non-exportable key that only encrypts waits for a disposition.
-    const keys = KEYS.filter(({ label, isReadable }) => kind === 'copy' || !(isReadable || label === 'intake'));
+    // SoftHSM pads a wrapped RSA key, so keyferry sends none to AWS KMS.
+    const keys = KEYS.filter(({ label, isReadable, isPair }) =>
+      kind === 'copy' ? !(isPair && target === 'kms') : !(isReadable || label === 'intake'),
+    );
     await onSoftHsm(source.token, async (module, session) => {
       for (const key of keys) await create(module, session, key, kind === 'copy');
     });

@@ -5,6 +5,7 @@ import { expectedOf, weaknessOf } from '../../../../src/gate/copy/weakness.ts';
 import { DifferenceCounter } from '../../../../src/plan/forecast/differences.ts';
 import type { KeyRecord } from '../../../../src/primitives/keys/key-record.ts';
 import { traitsFrom, traitsText } from '../../../../src/primitives/keys/traits.ts';
+import { inputsFor } from '../../../../src/records/plans/decision.ts';
 import { differenceSentences } from '../../../../src/records/plans/difference-sentences.ts';
 
 const aKey = (more: Partial<KeyRecord>) =>
@@ -171,4 +172,13 @@ test('traits are written without the history of a key, and other text is refused
   expect(traitsText({ subject: '3000', local: 'true', private: 'false' })).toBe('private=false,subject=3000');
   expect(traitsFrom('private=false,subject=3000')).toEqual({ private: 'false', subject: '3000' });
   for (const text of ['value=00', 'subject=3', 'subject=30=00', 'private']) expect(traitsFrom(text)).toBeUndefined();
+});
+
+test.each([
+  ['a copy on an HSM', { extractable: 'same' }, 'false', { extractable: 'false' }],
+  ['a successor', { extractable: false }, 'true', { extractable: true }],
+  ['an exportable copy in Vault', { exportable: true }, 'false', { exportable: false }],
+  ['a locked copy in Vault', { exportable: false }, 'true', { exportable: false }],
+])('the decision extractable for %s', (_name, inputs, extractable, expected) => {
+  expect(inputsFor(inputs, { columns: { extractable } })).toEqual(expected);
 });
