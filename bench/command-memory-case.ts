@@ -25,7 +25,7 @@ const limitMs = (keys: number): number => 120_000 + keys * 30;
 /** Receipts count only with a signature. One key signs for both places here. */
 const SIGNING = { 'signing-key': 'auditor.pem', 'signed-by': ['signer.pem'] };
 /** Step 3 of a retirement needs their signatures. */
-const APPROVERS = ['alice', 'bob'];
+const APPROVERS = ['auditor', 'custodian'];
 const FROM = '--device source=classic';
 const TO = '--device target=cluster -i name=berlin';
 const BACKUP = [
@@ -38,8 +38,8 @@ const WAITING = 4;
 
 /**
  * The commands of a case run in this order. Later ones have to read the journals of all earlier runs. FINGERPRINT
- * stands for the fingerprint of `to.pem`, LATEST for the newest run, and SIGNATURE_alice for a file with the signature
- * of that approver.
+ * stands for the fingerprint of `to.pem`, LATEST for the newest run, and SIGNATURE_auditor for a file with the
+ * signature of that approver.
  */
 const COMMANDS = {
   'retirement-memory': [

@@ -13,7 +13,7 @@ import { makeSoftHsmTokens } from './softhsm-tokens.ts';
 const GROWTH = 10;
 const WAITING = 4;
 const WAITING_DAYS = 30;
-const APPROVERS = ['alice', 'bob'];
+const APPROVERS = ['auditor', 'custodian'];
 
 /** The commands run in this order. library-command.ts knows the same names. */
 const COMMANDS = {

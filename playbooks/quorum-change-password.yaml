@@ -4,7 +4,7 @@
 # one officer keeps a session of cloudhsm-cli open, and the run shows the commands for it.
 # The officer types the new password there. The run then logs in once as the user, to see that this password is valid.
 #
-#   keyferry run playbooks/quorum-change-password.yaml -d devices.yaml -i username=alice -i password=prompt --wait
+#   keyferry run playbooks/quorum-change-password.yaml -d devices.yaml -i username=auditor -i password=prompt --wait
 keyferry: 1
 playbook: quorum-change-password
 title: Change the password of a cluster user with the approval of an M-of-N quorum

@@ -4,7 +4,7 @@
 # cloudhsm-cli that requested it, so one officer keeps such a session open. The run shows the commands for it, and waits three times: for
 # the token, for the signatures of the officers, and for the new user. If the token ends before that, the run asks for another one.
 #
-#   keyferry run playbooks/quorum-create-user.yaml -d devices.yaml -i username=alice -i password=prompt --wait
+#   keyferry run playbooks/quorum-create-user.yaml -d devices.yaml -i username=auditor -i password=prompt --wait
 #
 # Without --wait, the run stops with exit code 4 each time. Then continue with: keyferry resume
 keyferry: 1

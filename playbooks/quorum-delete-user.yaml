@@ -4,7 +4,7 @@
 # one officer keeps a session of cloudhsm-cli open, and the run shows the commands for it.
 # The cluster refuses to delete a crypto user who owns keys.
 #
-#   keyferry run playbooks/quorum-delete-user.yaml -d devices.yaml -i username=alice --wait
+#   keyferry run playbooks/quorum-delete-user.yaml -d devices.yaml -i username=auditor --wait
 keyferry: 1
 playbook: quorum-delete-user
 title: Delete a cluster user with the approval of an M-of-N quorum

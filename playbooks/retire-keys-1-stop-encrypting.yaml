@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # The first of three steps that retire old keys, after their applications have changed over. The old keys can no longer encrypt, wrap or
-# sign, but they still decrypt. If an application complains, switch everything on again exactly as it was: keyferry rollback
+# sign, but they still decrypt. If an application complains, enable everything again exactly as it was: keyferry rollback
 #
 #   keyferry plan playbooks/retire-keys-1-stop-encrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
 #   keyferry run  playbooks/retire-keys-1-stop-encrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-

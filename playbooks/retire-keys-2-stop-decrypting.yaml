@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # The second of three steps that retire old keys. The old keys can no longer decrypt, unwrap or derive, so nobody can use them any more. If
-# some data still needs them, switch everything on again exactly as it was: keyferry rollback
+# some data still needs them, enable everything again exactly as it was: keyferry rollback
 #
 #   keyferry plan playbooks/retire-keys-2-stop-decrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
 #   keyferry run  playbooks/retire-keys-2-stop-decrypting.yaml -d playbooks/devices.pkcs11.yaml -i prefix=payments-
@@ -21,7 +21,7 @@ inputs:
   prefix: { type: string, description: retires the keys whose label begins with this text }
   elsewhere: { type: string, default: "", description: "none if no unlisted data needs these keys, or expendable if it may be lost; keyferry overview asks for this" }
   trust: { type: string, default: "", description: "for replaced signing keys: confirmed if nobody needs their signatures any more" }
-  unused: { type: string, default: "", description: "for keys that cannot be switched off: confirmed if no application uses them; keyferry retire asks for this" }
+  unused: { type: string, default: "", description: "for keys that cannot be disabled: confirmed if no application uses them; keyferry retire asks for this" }
   hmac_hash:
     type: string
     enum: [none, sha224, sha256, sha384, sha512]
@@ -53,7 +53,7 @@ each:
   - do: source.stop-decrypting
     when: inputs.unused == "" || !key.has_fixed_uses
     with: { key: "${{ key }}" }
-  # A key that cannot be switched off keeps working. Its migration must consent to that.
+  # A key that cannot be disabled keeps working. Its migration must consent to that.
   - do: source.record-unused
     when: inputs.unused != "" && key.has_fixed_uses
     with: { key: "${{ key }}", statement: "${{ inputs.unused }}" }

@@ -730,7 +730,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
   },
   'quorum-create-user.yaml': async (fixture) => {
     await prepareQuorum(fixture);
-    const args = ['-i', 'username=alice', '-i', 'password=env:NEW_PASSWORD'];
+    const args = ['-i', 'username=auditor', '-i', 'password=env:NEW_PASSWORD'];
     const run = await fixture.finish(['run', 'quorum-create-user.yaml', '--yes', ...args], args.slice(2));
     expect([run.code, lastJson(run)]).toMatchObject([0, { state: 'done', leftovers: [] }]);
     // The name is taken now, so a second run cannot succeed.
@@ -752,7 +752,7 @@ test('an imported key gets its id, and is shared with its users', async () => {
   for (const user of ['wrapper', 'unwrapper'])
     expect((await fixture.keyferry('keys', user, '--json')).stdout).toContain('"id":"c0ffee"');
   fixture.devices = 'devices.pkcs11.yaml';
-  expect(await plan('--device', 'cluster=target', '-i', 'files=two.key', '-i', 'share_with=anna')).toContain(
+  expect(await plan('--device', 'cluster=target', '-i', 'files=two.key', '-i', 'share_with=admin1')).toContain(
     'can share keys only on a CloudHSM cluster',
   );
 });

@@ -144,7 +144,7 @@ explanation:
 | \`edit\` | The block of YAML for these tasks, if they need one. Its \`lines\` belong into \`file\`, after the line \`afterLine\`, in place of \`replacedLines\` lines. |
 | \`next\` | The next command, or null if nothing is left. |
 | \`cannotBeUndone\` | In a plan of \`migrate\`: the sentences about what cannot be undone. |
-| \`waitingTimeEnds\` | In \`retire\` and \`overview\`: when the last key that is switched off may be destroyed, in ISO 8601. |
+| \`waitingTimeEnds\` | In \`retire\` and \`overview\`: when the last key that is disabled may be destroyed, in ISO 8601. |
 | \`summary.total\` | The number of all keys or files in the plan or run. |
 | \`summary.skippedBy\` | The number of skipped keys for each reason. |
 | \`summary.replaced\` | The number of keys that were replaced by a new key. The field is absent if no key was replaced. |

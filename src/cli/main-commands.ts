@@ -143,7 +143,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .summary('bring the keys to the new device, and say what is still missing')
     .description(
       'Reads migration.yaml, shows one plan, and asks once. Then it moves keys, replaces those that are not exportable, stores certificates, ' +
-        're-encrypts files, and compares both devices. It never switches off or destroys a key, and it is always safe to repeat.\n' +
+        're-encrypts files, and compares both devices. It never disables or destroys a key, and it is always safe to repeat.\n' +
         'migrate chooses the playbooks itself, and does for each what plan and run do. Use plan and run for a single playbook, such as your own.\n' +
         'Exit code 4 if people must do something first, and 3 if keys are blocked.',
     )
@@ -162,7 +162,7 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .option('--allow-plaintext', 'allow keys or data to pass through this computer in plaintext', false)
     .option(
       '--cut-over',
-      'state that your applications switch to the new keys now: puts re-encrypted files in place, and records that statement for replaced keys that keyferry cannot switch off',
+      'state that your applications switch to the new keys now: puts re-encrypted files in place, and records that statement for replaced keys that keyferry cannot disable',
       false,
     )
     .option(...ALL_NOTES)
@@ -177,17 +177,17 @@ export function addMigrationCommands(program: Command, shell: Shell): void {
     .action(startingDevices(shell, async () => (await import('./commands/migrate.ts')).migrate));
   program
     .command('retire')
-    .summary('switch off and finally destroy the old keys, step by step')
+    .summary('disable and finally destroy the old keys, step by step')
     .description(
       'Takes one step for the keys of the migration that have a copy or a finished successor. 1: they no longer encrypt or sign. 2: they are ' +
-        'switched off. 3: after the waiting time and two signatures, they are destroyed. A rollback undoes the first two steps.\n' +
-        'For keys that cannot be switched off, step 2 records the statement "unused", which says that no application uses them.\n' +
+        'disabled. 3: after the waiting time and two signatures, they are destroyed. A rollback undoes the first two steps.\n' +
+        'For keys that cannot be disabled, step 2 records the statement "unused", which says that no application uses them.\n' +
         'Without --step, it shows where the keys stand and asks before the next step. Exit code 4 if it waits for something.',
     )
     .addOption(
       new Option(
         '--step <N>',
-        'the step to take: 1 stops encrypting and signing, 2 switches the keys off, 3 destroys them',
+        'the step to take: 1 stops encrypting and signing, 2 disables the keys, 3 destroys them',
       ).choices(['1', '2', '3']),
     )
     .option('-y, --yes', 'with --step: do not ask for confirmation', false)

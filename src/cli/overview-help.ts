@@ -32,7 +32,7 @@ A whole migration:
   migrate   bring the keys to the new device, and say what is still missing
   overview  show the whole migration on one screen
   check     say whether you still need the old device
-  retire    switch off and finally destroy the old keys, step by step
+  retire    disable and finally destroy the old keys, step by step
   evidence  write a signed folder about a run or the whole migration for an auditor
 
 A single playbook:

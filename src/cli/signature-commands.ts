@@ -14,7 +14,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .summary('write the files that approvers have to sign')
     .description(
       'Writes a small text file for every approver who may sign. Each approver reads their file and signs it with their own key:\n' +
-        '  openssl dgst -sha256 -sign alice.key -out alice.sig FILE\n' +
+        '  openssl dgst -sha256 -sign auditor.key -out auditor.sig FILE\n' +
         'An expired request is replaced by a new one, and signatures over the old one no longer count.',
     )
     .argument('[RUN]', RUN_OR_PLAN)
@@ -46,7 +46,9 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
       '--signature <FILE>',
       'with --as: the signature, as openssl wrote it or in base64. Without --as: another folder',
     )
-    .addHelpText(...example('keyferry approve friday.plan', `keyferry approve ${RUN} --as alice --signature alice.sig`))
+    .addHelpText(
+      ...example('keyferry approve friday.plan', `keyferry approve ${RUN} --as auditor --signature auditor.sig`),
+    )
     .action(loading(shell, async () => (await import('./commands/approve.ts')).approve));
   const evidence = program
     .command('evidence')

@@ -185,7 +185,7 @@ export interface ShowsPaddings {
 export interface ShownPaddings {
   /** The names that manifests use. */
   readonly paddings: readonly string[];
-  /** True if the key has opened a sample in each padding. False if the device only reports them as switched on. */
+  /** True if the key has opened a sample in each padding. False if the device only reports them as enabled. */
   readonly isTried: boolean;
 }
 

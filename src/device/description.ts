@@ -66,7 +66,7 @@ export interface Capabilities {
   readonly ciphers?: Readonly<Partial<Record<DataCipherName, number | null>>>;
   /** True if the device refuses a second object with the same id. */
   readonly uniqueIds: boolean;
-  /** True if only the vendor's tool can switch off the uses of a key. */
+  /** True if only the vendor's tool can disable the uses of a key. */
   readonly hasFixedUsage?: true;
   /** True if the device refuses a second key with the same label. */
   readonly hasUniqueLabels?: true;

@@ -18,7 +18,7 @@ const isToken = ({ adapter, extends: base }: DeviceKind): boolean =>
 /** True if `retire` can take the uses of a key away. On other devices, an old key works until it is deleted. */
 export const canSwitchOffKeys = (device: DeviceKind): boolean => isToken(device);
 
-/** True if `retire` can destroy the old keys. Where it cannot switch them off first, the migration must consent. */
+/** True if `retire` can destroy the old keys. Where it cannot disable them first, the migration must consent. */
 export const canRetireKeys = (device: DeviceKind): boolean => isToken(device) || device.adapter === 'yubihsm';
 
 /** True if keyferry can re-encrypt whole files. Only such devices can also rewrap data keys without exposing them. */

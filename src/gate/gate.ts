@@ -154,7 +154,7 @@ export class Gate {
     return isThere;
   }
 
-  /** True if step 1 of a retirement has yet to switch off a public key of this private key. */
+  /** True if step 1 of a retirement has yet to disable a public key of this private key. */
   async hasEncryptingPublicKey(device: string, record: KeyRecord): Promise<boolean> {
     const halves = await encryptingPublicKeys(this.#context.indexOf(device), record, this.#context.options.salt);
     return halves.some(({ isFixed }) => !isFixed);

@@ -98,7 +98,7 @@ export function groundsInWords(grounds: Grounds | undefined): readonly string[] 
 
 function takenSentence({ uses, keys, names }: TakenUses): string {
   const named = `${quantity(keys, 'key')} (${names.join(', ')}${keys > names.length ? ', …' : ''})`;
-  return `On the new device, ${named} cannot ${uses.join(' or ')}, because a playbook has switched that off.`;
+  return `On the new device, ${named} cannot ${uses.join(' or ')}, because a playbook has disabled that.`;
 }
 
 function renamedSentence({ keys, names }: RenamedKeys): string {

@@ -6,7 +6,7 @@ import type { Justification } from '../records/ledger/entry.ts';
 import type { FreshArrival } from './substitutes/find-substitute.ts';
 
 export interface KeyQuestion extends Consent {
-  /** `use`: a use is switched off. `key`: the key is destroyed. `device`: the key and its certificates are lost. */
+  /** `use`: a use is disabled. `key`: the key is destroyed. `device`: the key and its certificates are lost. */
   readonly loss: 'use' | 'key' | 'device';
   /** The role of its device. */
   readonly device: string;
@@ -16,7 +16,7 @@ export interface KeyQuestion extends Consent {
   readonly isClaimed: boolean;
   /** True if an earlier step demands a key that applications can use in its place. */
   readonly isSuccessorRequired?: boolean;
-  /** True for the keys of `retire`, which switches off only what it could also destroy. */
+  /** True for the keys of `retire`, which disables only what it could also destroy. */
   readonly isRetired?: boolean;
   /** True for the plans and runs of `retire`. Only they destroy a key because of its disposition. */
   readonly isOfMigration?: boolean;
@@ -24,7 +24,7 @@ export interface KeyQuestion extends Consent {
   readonly discard?: Justification | undefined;
   /** Set by a check, which has just found that a decision leaves the key behind. */
   readonly isLeft?: boolean;
-  /** True if the step switches decryption off, and its playbook has no step that switches public keys off. */
+  /** True if the step disables decryption, and its playbook has no step that disables public keys. */
   readonly endsDecryption?: boolean;
   /** Set if the key keeps its uses, and the step records this statement that no application needs them. */
   readonly unused?: string | undefined;
@@ -45,7 +45,7 @@ export interface CopyQuestion {
   readonly device: string;
   /** The source key as the plan of the copy has seen it. */
   readonly planned: KeyRecord;
-  /** True if the same rollback switches the uses of the source on again. */
+  /** True if the same rollback enables the uses of the source again. */
   readonly switchesOn: boolean;
   /** The single uses that the same rollback gives back to the source. */
   readonly restoredUses?: readonly string[] | undefined;
@@ -69,11 +69,11 @@ export type Question = KeyQuestion | CopyQuestion | FileQuestion;
 export type KeyKind =
   /** `check` asks whether the whole device can go. */
   | 'check'
-  /** `retire` switches off a use. */
+  /** `retire` disables a use. */
   | 'retire'
-  /** A playbook that looks for a copy or successor switches off a use. */
+  /** A playbook that looks for a copy or successor disables a use. */
   | 'switch-off'
-  /** A playbook that looks for neither switches off a use. */
+  /** A playbook that looks for neither disables a use. */
   | 'bare-switch-off'
   /** Any playbook destroys a key. */
   | 'destroy'

@@ -7,7 +7,7 @@
  *    duplicate only if no step is missing. Otherwise it moves, and the run finishes it. An item is skipped as soon as
  *    conditions leave out all steps that do its work.
  * 3. A key that would move is blocked if a throw-away key of its kind does not arrive (trials.ts), or if its copy
- *    would lack the uses that a retirement has switched off.
+ *    would lack the uses that a retirement has disabled.
  * 4. A second copy of a source key is a duplicate of the first one.
  * 5. A key is blocked if an earlier key of the plan takes its name or the last free place on the target. The same goes
  *    for its id if ids are unique there. Otherwise the key gets a note.
@@ -246,7 +246,7 @@ async function previewGroup<Item extends Candidate>(
   return [...drafts].map(([candidate, draft]) => ({ candidate, draft }));
 }
 
-/** A device only says that a key lacks a use. The ledger knows the runs that have switched it off. */
+/** A device only says that a key lacks a use. The ledger knows the runs that have disabled it. */
 function addWayBack(draft: Draft, { gate, playbook }: PreviewContext): void {
   const { record, scope, reasons } = draft;
   const isConverting = playbook.each.some(({ spec }) => spec.establishes === 'result');
@@ -257,7 +257,7 @@ function addWayBack(draft: Draft, { gate, playbook }: PreviewContext): void {
     const firstSteps = isConverting ? [] : runsAgainstEncryption(gate.ledger, { locator });
     const runs = [...new Set([...runsAgainstDecryption(gate.ledger, { locator }), ...firstSteps])];
     if (runs.length === 0) continue;
-    addOnce(reasons, `the old key is retired; switch it on again first: ${rollbacksOf(runs)}`);
+    addOnce(reasons, `the old key is retired; enable it again first: ${rollbacksOf(runs)}`);
     draft.hasRetiredKey = isConverting;
   }
 }

@@ -33,7 +33,7 @@ export interface Draft {
   isAdopted?: boolean;
   /** True if the devices have no mechanism that could move the key. */
   lacksMechanism?: boolean;
-  /** True for a blocked file whose old key a run has switched off. */
+  /** True for a blocked file whose old key a run has disabled. */
   hasRetiredKey?: boolean;
   skipCause?: ItemCause['code'] | undefined;
   readonly notes: string[];

@@ -28,7 +28,7 @@ export interface MakePlanOptions {
   /** Narrows the playbook to these keys. */
   readonly keyList?: KeyList | undefined;
   readonly migration?: string | undefined;
-  /** The name of a device on which the plan must not switch off or destroy any key. */
+  /** The name of a device on which the plan must not disable or destroy any key. */
   readonly keepsKeysOn?: string | undefined;
   /** Set if the plan may only do what a saved one has promised. */
   readonly pin?: Pin | undefined;

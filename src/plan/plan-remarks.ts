@@ -85,7 +85,7 @@ function lossesOn(device: string, effects: readonly CountedEffect[]): readonly s
   const losses = effects.filter((each) => each.device === device && (each.fate === 'destroyed' || each.switchesOff));
   return effectLines(losses).map(
     (line) =>
-      `its playbook would switch off or destroy keys, which migrate never does (${line}); take that step out, and use keyferry retire`,
+      `its playbook would disable or destroy keys, which migrate never does (${line}); take that step out, and use keyferry retire`,
   );
 }
 

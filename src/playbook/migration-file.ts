@@ -107,7 +107,7 @@ export const MIGRATION = object({
   [WITHOUT_SWITCH_OFF]: optional({
     kind: 'boolean',
     description:
-      'false keeps retire away from old keys that cannot be switched off, even with the statement unused; true lets a public key that is not modifiable go on encrypting without that statement',
+      'false keeps retire away from old keys that cannot be disabled, even with the statement unused; true lets a public key that is not modifiable go on encrypting without that statement',
   }),
   inputs: optional({
     kind: 'map',

@@ -114,7 +114,7 @@ export const USUAL: readonly string[] = [
 
 /** The first playbook of a series stands for all of them. */
 export const SERIES: Readonly<Record<string, { readonly name: string; readonly title: string }>> = {
-  'retire-keys-1-stop-encrypting': { name: 'retire-keys-…', title: 'Switch off and destroy old keys, in three steps' },
+  'retire-keys-1-stop-encrypting': { name: 'retire-keys-…', title: 'Disable and destroy old keys, in three steps' },
   'handover-1-open': { name: 'handover-…', title: 'Hand keys over to an air-gapped HSM, step by step' },
 } satisfies Partial<Record<ShippedName, unknown>>;
 

@@ -43,7 +43,7 @@ export class ApplicationFixture extends Reader {
 
   /** With this statement, only a missing certificate or missing trust can hold the old key back. */
   stateThatNoDataNeedsKeys(...moreInputs: readonly string[]): void {
-    const inputs = ['elsewhere: "nothing: these keys have only signed, says Anna Berg"', ...moreInputs];
+    const inputs = ['elsewhere: "nothing: these keys have only signed, says Security office"', ...moreInputs];
     this.appendLines('migration.yaml', 'inputs:', ...inputs.map((input) => `  ${input}`));
   }
 

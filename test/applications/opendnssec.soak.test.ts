@@ -120,7 +120,7 @@ test('the old keys of OpenDNSSEC stay until the parent has the DS of the KSK tha
   await fixture.expectOldTokenNeeded();
 
   await publishDs(fixture, 'too-early.zone');
-  const statement = 'the parent zone has the new DS, says Anna Berg';
+  const statement = 'the parent zone has the new DS, says Security office';
   fixture.appendLines('migration.yaml', `trust: [{ keys: ["${old.ksk}", "${old.zsk}"], statement: "${statement}" }]`);
   await fixture.do('keyferry migrate');
   await fixture.removeOldToken();

@@ -21,14 +21,14 @@ function trust(fixture: ApplicationFixture, authority: string): void {
   fixture.appendLines('allowed-signers', `* cert-authority ${fixture.read(authority).trim()}`);
 }
 
-async function authorityOfAnna(isExportable: boolean): Promise<ApplicationFixture> {
+async function authorityOfOperations(isExportable: boolean): Promise<ApplicationFixture> {
   const fixture = new ApplicationFixture('openssh-client', 'opensc');
   fixture.write('tell-pin', '#!/bin/sh\necho "$PIN"\n', 0o700);
   Object.assign(fixture.env, { SSH_ASKPASS: join(fixture.dir, 'tell-pin'), SSH_ASKPASS_REQUIRE: 'force' });
   await fixture.generateSigningKey('user-ca', '01', isExportable);
   await fixture.do(`ssh-keygen -D ${SOFTHSM_MODULE} > old-ca.pub`, 'touch allowed-signers');
   trust(fixture, 'old-ca.pub');
-  await certifyAndSign(fixture, 'anna', 'old-ca.pub');
+  await certifyAndSign(fixture, 'admin1', 'old-ca.pub');
   return fixture;
 }
 
@@ -37,16 +37,16 @@ async function expectVerified(fixture: ApplicationFixture, ...users: readonly st
 }
 
 test('ssh-keygen certifies users with a CA key that has moved', async () => {
-  const fixture = await authorityOfAnna(true);
+  const fixture = await authorityOfOperations(true);
   await fixture.do('keyferry migrate');
   await fixture.removeOldToken();
 
   await certifyAndSign(fixture, 'ben', 'old-ca.pub');
-  await expectVerified(fixture, 'anna', 'ben');
+  await expectVerified(fixture, 'admin1', 'ben');
 });
 
 test('the old CA key stays until the verifiers have the public key of its successor', async () => {
-  const fixture = await authorityOfAnna(false);
+  const fixture = await authorityOfOperations(false);
   fixture.stateThatNoDataNeedsKeys('without_csr: true');
   await fixture.type('keyferry migrate', WAITING);
   const [key] = await fixture.mapping();
@@ -56,11 +56,11 @@ test('the old CA key stays until the verifiers have the public key of its succes
   await fixture.expectOldTokenNeeded();
 
   trust(fixture, 'new-ca.pub');
-  const statement = 'all servers trust the new CA key, says Anna Berg';
+  const statement = 'all servers trust the new CA key, says Security office';
   fixture.appendLines('migration.yaml', `trust: [{ keys: [user-ca], statement: "${statement}" }]`);
   await fixture.do('keyferry migrate');
   await fixture.removeOldToken();
 
   await certifyAndSign(fixture, 'cleo', 'new-ca.pub');
-  await expectVerified(fixture, 'anna', 'ben', 'cleo');
+  await expectVerified(fixture, 'admin1', 'ben', 'cleo');
 });

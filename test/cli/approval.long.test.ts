@@ -15,7 +15,7 @@ import { soakTest } from '../support/runner/sizes.ts';
 // A command takes a second where two cores are shared with other tests.
 const { person, remove } = people();
 afterAll(remove);
-const PEOPLE = [person('alice'), person('bob', 'p-256'), person('carol')];
+const PEOPLE = [person('auditor'), person('custodian', 'p-256'), person('deputy')];
 
 const folders: string[] = [];
 afterEach(() => {
@@ -111,7 +111,7 @@ describe('a migration that needs approvals from two of three people', () => {
           state: 'waiting',
           quorum: 2,
           approved: [],
-          mayStillSign: ['alice', 'bob', 'carol'],
+          mayStillSign: ['auditor', 'custodian', 'deputy'],
         },
       ],
     });
@@ -124,29 +124,31 @@ describe('a migration that needs approvals from two of three people', () => {
     const asked = await fixture.keyferry('approval-request', fixture.run(), '--out', 'to-sign');
     expect(asked.code).toBe(0);
     const files = readdirSync(join(fixture.dir, 'to-sign')).sort();
-    expect(files).toEqual(['alice', 'bob', 'carol'].map((name) => `approval-${fixture.run()}-wrapper-${name}.txt`));
+    expect(files).toEqual(
+      ['auditor', 'custodian', 'deputy'].map((name) => `approval-${fixture.run()}-wrapper-${name}.txt`),
+    );
     expect(readFileSync(join(fixture.dir, 'to-sign', files[0] ?? ''), 'ascii').replaceAll('\n  ', ' ')).toMatch(
-      /^keyferry-approval-v1\nrun: \S+\nstep: wrapper\nplan: [0-9a-f]{64}\napprover: alice\nnonce: [0-9a-f]{32}\nexpires: \S+Z\naction: classic\.import-public-key\nplaybook: .+\ndevices: classic \(serial \S+, simulated\), .+\nkeys: \d+ of \d+ will move\nlabels: "[^"]+", .+\neffects: Created on cluster: .+\n$/,
+      /^keyferry-approval-v1\nrun: \S+\nstep: wrapper\nplan: [0-9a-f]{64}\napprover: auditor\nnonce: [0-9a-f]{32}\nexpires: \S+Z\naction: classic\.import-public-key\nplaybook: .+\ndevices: classic \(serial \S+, simulated\), .+\nkeys: \d+ of \d+ will move\nlabels: "[^"]+", .+\neffects: Created on cluster: .+\n$/,
     );
 
-    const taken = await approve(fixture, 'alice', await fixture.sign('alice', 'wrapper'));
+    const taken = await approve(fixture, 'auditor', await fixture.sign('auditor', 'wrapper'));
     expect(taken.code, taken.stderr).toBe(0);
     expect(lastJson(taken)).toMatchObject({
       step: 'wrapper',
-      approver: 'alice',
-      approved: ['alice'],
+      approver: 'auditor',
+      approved: ['auditor'],
       quorum: 2,
       state: 'waiting',
     });
     expect((await fixture.keyferry('resume', '--json')).code).toBe(4);
-    expect(lastJson(await approve(fixture, 'bob', await fixture.sign('bob', 'wrapper')))).toMatchObject({
+    expect(lastJson(await approve(fixture, 'custodian', await fixture.sign('custodian', 'wrapper')))).toMatchObject({
       state: 'approved',
     });
 
     const second = await fixture.keyferry('resume', '--json');
     expect(second.code, second.stderr).toBe(4);
     expect(lastJson(second)).toMatchObject({ state: 'waiting', summary: { migrated: 0, pending: 4 } });
-    for (const name of ['carol', 'bob'])
+    for (const name of ['deputy', 'custodian'])
       expect((await approve(fixture, name, await fixture.sign(name, 'arrived'))).code).toBe(0);
     const last = await fixture.keyferry('resume', '--json');
     expect(last.code, last.stderr).toBe(0);
@@ -157,8 +159,8 @@ describe('a migration that needs approvals from two of three people', () => {
       approved: string[];
     }[];
     expect(over.map(({ state, approved }) => [state, approved])).toEqual([
-      ['granted', ['alice', 'bob']],
-      ['granted', ['carol', 'bob']],
+      ['granted', ['auditor', 'custodian']],
+      ['granted', ['deputy', 'custodian']],
     ]);
     const late = await fixture.keyferry('approval-request', fixture.run(), '--json');
     expect(late.code).toBe(2);
@@ -188,13 +190,16 @@ describe('a migration that needs approvals from two of three people', () => {
     await waitsFor('wrapper');
     const held = await fixture.keyferry('resume', fixture.run(), '--json');
     expect(held.code).toBe(6);
-    const alice = await fixture.sign('alice', 'wrapper');
-    expect(lastJson(await approve(fixture, 'alice', alice))).toMatchObject({ approved: ['alice'], state: 'waiting' });
-    await refused(approve(fixture, 'alice', alice), 'alice has already approved step wrapper');
-    await refused(approve(fixture, 'bob', alice), /signature of alice, not of bob/);
-    expect((await approve(fixture, 'bob', await fixture.sign('bob', 'wrapper'))).code).toBe(0);
+    const auditor = await fixture.sign('auditor', 'wrapper');
+    expect(lastJson(await approve(fixture, 'auditor', auditor))).toMatchObject({
+      approved: ['auditor'],
+      state: 'waiting',
+    });
+    await refused(approve(fixture, 'auditor', auditor), 'auditor has already approved step wrapper');
+    await refused(approve(fixture, 'custodian', auditor), /signature of auditor, not of custodian/);
+    expect((await approve(fixture, 'custodian', await fixture.sign('custodian', 'wrapper'))).code).toBe(0);
     await waitsFor('arrived');
-    for (const name of ['bob', 'carol']) {
+    for (const name of ['custodian', 'deputy']) {
       const taken = await approve(fixture, name, await fixture.sign(name, 'arrived'));
       expect(taken.code, taken.stderr).toBe(0);
     }
@@ -209,12 +214,12 @@ describe('a migration that needs approvals from two of three people', () => {
     const fixture = await aFixture();
     const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
     await untilWaiting(fixture);
-    expect((await approve(fixture, 'alice', await fixture.sign('alice', 'wrapper'))).code).toBe(0);
+    expect((await approve(fixture, 'auditor', await fixture.sign('auditor', 'wrapper'))).code).toBe(0);
     child.kill('SIGKILL');
     await result;
-    await refused(approve(fixture, 'alice', 'alice-wrapper.sig'), 'already');
-    expect(lastJson(await approve(fixture, 'carol', await fixture.sign('carol', 'wrapper')))).toMatchObject({
-      approved: ['alice', 'carol'],
+    await refused(approve(fixture, 'auditor', 'auditor-wrapper.sig'), 'already');
+    expect(lastJson(await approve(fixture, 'deputy', await fixture.sign('deputy', 'wrapper')))).toMatchObject({
+      approved: ['auditor', 'deputy'],
       state: 'approved',
     });
     const resumed = await fixture.keyferry('resume', '--json');
@@ -236,19 +241,22 @@ describe('a migration that needs approvals from two of three people', () => {
     };
     const { child, result } = startCli(['run', 'playbook.yaml', '--yes', '--json', '--wait'], { cwd: fixture.dir });
     await untilWaiting(fixture);
-    const first = await signRound('carol');
-    expect(lastJson(await fixture.keyferry('approve', '--json'))).toMatchObject({ recorded: ['carol'], folder: first });
+    const first = await signRound('deputy');
+    expect(lastJson(await fixture.keyferry('approve', '--json'))).toMatchObject({
+      recorded: ['deputy'],
+      folder: first,
+    });
     child.kill('SIGKILL');
     await result;
-    expect(await signRound('alice', 'bob')).toBe(first);
+    expect(await signRound('auditor', 'custodian')).toBe(first);
     expect(lastJson(await fixture.keyferry('approve', '--json'))).toMatchObject({
       state: 'approved',
-      recorded: ['alice'],
+      recorded: ['auditor'],
     });
 
     expect((await fixture.keyferry('resume')).code).toBe(4);
     expect((await fixture.keyferry('approve', first)).code).toBe(2);
-    expect(await signRound('alice', 'bob')).not.toBe(first);
+    expect(await signRound('auditor', 'custodian')).not.toBe(first);
     expect((await fixture.keyferry('approve')).code).toBe(0);
     expect((await fixture.keyferry('resume')).code).toBe(0);
   });
@@ -261,10 +269,13 @@ describe('a migration that needs approvals from two of three people', () => {
       }),
     );
     const { stdout } = await fixture.keyferry('run', 'playbook.yaml', '--yes');
-    const commands = [...stdout.matchAll(/-sign bob\.key -out (\S+) (\S+)/g)];
+    const commands = [...stdout.matchAll(/-sign custodian\.key -out (\S+) (\S+)/g)];
     expect(commands).toHaveLength(2);
     for (const [at, [, signature = '', file = '']] of commands.entries()) {
-      writeFileSync(join(fixture.dir, signature), person('bob').sign(readFileSync(join(fixture.dir, file), 'ascii')));
+      writeFileSync(
+        join(fixture.dir, signature),
+        person('custodian').sign(readFileSync(join(fixture.dir, file), 'ascii')),
+      );
       const { code, stderr } = await fixture.keyferry('approve');
       expect([code, stderr]).toEqual([at === 0 ? 4 : 0, '']);
     }
@@ -299,10 +310,10 @@ describe('keyferry refuses a signature', () => {
     const fixture = await aFixture();
     expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
     const otherRun = fixture.run();
-    const replayed = await fixture.sign('alice', 'wrapper');
+    const replayed = await fixture.sign('auditor', 'wrapper');
     cpSync(join(fixture.dir, replayed), join(fixture.dir, 'other-run.sig'));
     expect((await fixture.keyferry('cancel', otherRun, '--yes', '--json')).code).toBe(0);
-    const over = await fixture.keyferry('approve', otherRun, '--as', 'alice', '--signature', replayed, '--json');
+    const over = await fixture.keyferry('approve', otherRun, '--as', 'auditor', '--signature', replayed, '--json');
     expect(errorOf(over)).toMatchObject({ code: 'run-finished' });
 
     // Run names contain the time in seconds, so the second run has to start in another second.
@@ -310,49 +321,54 @@ describe('keyferry refuses a signature', () => {
     expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
     expect(fixture.run()).not.toBe(otherRun);
     await refused(
-      approve(fixture, 'alice', 'other-run.sig'),
+      approve(fixture, 'auditor', 'other-run.sig'),
       `approves step wrapper of run ${otherRun}, not of run ${fixture.run()}`,
     );
 
-    const good = await fixture.sign('alice', 'wrapper');
+    const good = await fixture.sign('auditor', 'wrapper');
     const bytes = readFileSync(join(fixture.dir, good));
     writeFileSync(
       join(fixture.dir, 'altered.sig'),
       bytes.map((byte, at) => (at === 100 ? byte ^ 1 : byte)),
     );
     await refused(
-      approve(fixture, 'alice', 'altered.sig'),
+      approve(fixture, 'auditor', 'altered.sig'),
       'was altered, or the signature belongs to another run or key',
     );
-    await refused(approve(fixture, 'carol', good), /signature of alice, not of carol/);
+    await refused(approve(fixture, 'deputy', good), /signature of auditor, not of deputy/);
     await refused(approve(fixture, 'alcie', good), 'the devices file has no such approver');
     writeFileSync(join(fixture.dir, 'empty.sig'), '');
-    await refused(approve(fixture, 'alice', 'empty.sig'), 'empty or too long');
-    const missing = await approve(fixture, 'alice', 'none.sig');
+    await refused(approve(fixture, 'auditor', 'empty.sig'), 'empty or too long');
+    const missing = await approve(fixture, 'auditor', 'none.sig');
     expect(missing.code).toBe(2);
     expect(errorOf(missing)).toMatchObject({ code: 'file-unreadable' });
 
     // Somebody replaces an approver's key with their own.
-    const mallory = person('mallory');
-    writeFileSync(join(fixture.dir, 'alice.pem'), mallory.pem);
+    const outsider = person('outsider');
+    writeFileSync(join(fixture.dir, 'auditor.pem'), outsider.pem);
     writeFileSync(
-      join(fixture.dir, 'mallory.sig'),
-      mallory.sign(readFileSync(join(fixture.dir, 'to-sign', `approval-${fixture.run()}-wrapper-alice.txt`), 'ascii')),
+      join(fixture.dir, 'outsider.sig'),
+      outsider.sign(
+        readFileSync(join(fixture.dir, 'to-sign', `approval-${fixture.run()}-wrapper-auditor.txt`), 'ascii'),
+      ),
     );
-    await refused(approve(fixture, 'alice', 'mallory.sig'), 'the public key of alice');
-    writeFileSync(join(fixture.dir, 'alice.pem'), person('alice').pem);
+    await refused(approve(fixture, 'auditor', 'outsider.sig'), 'the public key of auditor');
+    writeFileSync(join(fixture.dir, 'auditor.pem'), person('auditor').pem);
 
     expect(lastJson(await fixture.keyferry('status', '--json')).approvals).toMatchObject([{ approved: [] }]);
-    expect(lastJson(await approve(fixture, 'alice', good))).toMatchObject({ approved: ['alice'] });
-    await refused(approve(fixture, 'alice', good), 'already');
+    expect(lastJson(await approve(fixture, 'auditor', good))).toMatchObject({ approved: ['auditor'] });
+    await refused(approve(fixture, 'auditor', good), 'already');
     // Signatures in base64 are accepted too, because they survive e-mail.
-    const bob = await fixture.sign('bob', 'wrapper');
-    writeFileSync(join(fixture.dir, 'bob.b64'), `${readFileSync(join(fixture.dir, bob)).toString('base64')}\n`);
-    expect(lastJson(await approve(fixture, 'bob', 'bob.b64'))).toMatchObject({
-      approved: ['alice', 'bob'],
+    const custodian = await fixture.sign('custodian', 'wrapper');
+    writeFileSync(
+      join(fixture.dir, 'custodian.b64'),
+      `${readFileSync(join(fixture.dir, custodian)).toString('base64')}\n`,
+    );
+    expect(lastJson(await approve(fixture, 'custodian', 'custodian.b64'))).toMatchObject({
+      approved: ['auditor', 'custodian'],
       state: 'approved',
     });
-    await refused(approve(fixture, 'carol', bob), /signature of bob, not of carol/);
+    await refused(approve(fixture, 'deputy', custodian), /signature of custodian, not of deputy/);
     await refused(
       await fixture.keyferry('approval-request', fixture.run(), '--json'),
       'does not wait for an approval now',
@@ -364,22 +380,22 @@ describe('keyferry refuses a signature', () => {
       approvalsAdded(text).replace('approval: { quorum: 2 }', 'approval: { quorum: 1, valid-for: 3s }'),
     );
     expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
-    const late = await fixture.sign('alice', 'wrapper');
+    const late = await fixture.sign('auditor', 'wrapper');
     const statement = readFileSync(
-      join(fixture.dir, 'to-sign', `approval-${fixture.run()}-wrapper-alice.txt`),
+      join(fixture.dir, 'to-sign', `approval-${fixture.run()}-wrapper-auditor.txt`),
       'ascii',
     );
     await new Promise((resolve) =>
       setTimeout(resolve, Math.max(0, Date.parse(/expires: (\S+)/.exec(statement)?.[1] ?? '') - Date.now()) + 100),
     );
-    await refused(approve(fixture, 'alice', late), 'the request for step wrapper expired at');
+    await refused(approve(fixture, 'auditor', late), 'the request for step wrapper expired at');
     expect(lastJson(await fixture.keyferry('status', '--json'))).toMatchObject({ approvals: [{ state: 'expired' }] });
     expect((await fixture.keyferry('approval-request', fixture.run(), '--out', 'again', '--json')).code).toBe(0);
-    expect(readFileSync(join(fixture.dir, 'again', `approval-${fixture.run()}-wrapper-alice.txt`), 'ascii')).not.toBe(
+    expect(readFileSync(join(fixture.dir, 'again', `approval-${fixture.run()}-wrapper-auditor.txt`), 'ascii')).not.toBe(
       statement,
     );
     await refused(
-      approve(fixture, 'alice', late),
+      approve(fixture, 'auditor', late),
       /signs a request for step wrapper that expired at .* and was replaced/,
     );
   });
@@ -387,7 +403,7 @@ describe('keyferry refuses a signature', () => {
   soakTest('if the command line is wrong', async () => {
     const fixture = await aFixture();
     expect((await fixture.keyferry('run', 'playbook.yaml', '--yes', '--json')).code).toBe(4);
-    const without = await fixture.keyferry('approve', fixture.run(), '--as', 'alice', '--json');
+    const without = await fixture.keyferry('approve', fixture.run(), '--as', 'auditor', '--json');
     expect([without.code, errorOf(without).code]).toEqual([2, 'usage']);
     const unknown = await fixture.keyferry('approval-request', '20200101-000000-000000', '--json');
     expect([unknown.code, errorOf(unknown).code]).toEqual([2, 'run-unknown']);
@@ -395,10 +411,10 @@ describe('keyferry refuses a signature', () => {
       await fixture.keyferry('approval-request', fixture.run(), '--as', 'alcie', '--json'),
       'has no approver alcie',
     );
-    writeFileSync(join(fixture.dir, `approval-${fixture.run()}-wrapper-alice.txt`), 'mine');
-    const kept = await fixture.keyferry('approval-request', fixture.run(), '--as', 'alice', '--json');
+    writeFileSync(join(fixture.dir, `approval-${fixture.run()}-wrapper-auditor.txt`), 'mine');
+    const kept = await fixture.keyferry('approval-request', fixture.run(), '--as', 'auditor', '--json');
     expect([kept.code, errorOf(kept).code]).toEqual([2, 'file-unreadable']);
-    expect(readFileSync(join(fixture.dir, `approval-${fixture.run()}-wrapper-alice.txt`), 'utf8')).toBe('mine');
+    expect(readFileSync(join(fixture.dir, `approval-${fixture.run()}-wrapper-auditor.txt`), 'utf8')).toBe('mine');
   });
 });
 

@@ -13,7 +13,7 @@ import { DeviceClient, withId } from '../support/yubihsm/yubihsm-device-client.t
 
 const CA = new Authority('Root');
 const ROOT = CA.root();
-const NO_DATA = 'elsewhere: "nothing, says Anna"';
+const NO_DATA = 'elsewhere: "nothing, says Operations"';
 
 const textOf = ({ dir }: MigrationFixture, name: string): string => readFileSync(join(dir, name), 'utf8');
 
@@ -84,7 +84,7 @@ describe('on a PKCS#11 token', () => {
     await putPair(fixture, 'web', newPair());
     await putCertificate(fixture, 'source', 'web', CA.issue('former.example', newPair().publicKey));
     fixture.describe(
-      'trust: [{ keys: [web], statement: "all have the new key, says Anna" }]\ninputs: { without_csr: true }',
+      'trust: [{ keys: [web], statement: "all have the new key, says Operations" }]\ninputs: { without_csr: true }',
     );
     expect(await screenOf(fixture, 'migrate', '--dry-run')).toContain(
       'former.example has its id, but another public key',
@@ -181,7 +181,10 @@ describe('on a YubiHSM', () => {
   test('the row of a certificate does not leave its key behind, and the plan names the key of any other row', async () => {
     const { fixture } = await withSigner(simulated('target', 'pkcs11'), true, KEY_ID);
     const leave = (type: string): void =>
-      fixture.write('leave.csv', `label,id,by,reason,type\nrelease,0x0003,Anna Berg,we have it as a file,${type}\n`);
+      fixture.write(
+        'leave.csv',
+        `label,id,by,reason,type\nrelease,0x0003,Security office,we have it as a file,${type}\n`,
+      );
     fixture.describe('leave: leave.csv');
     leave('X.509');
     expect(await screenOf(fixture, 'migrate', '--yes')).toContain('leave.csv leaves 1 key behind: release (ec-256).');
@@ -198,7 +201,7 @@ describe('on a YubiHSM', () => {
     await fixture.json(5, 'check', '--write-leave', 'all.csv');
     fixture.write(
       'leave.csv',
-      textOf(fixture, 'all.csv').replace(',,,certificate', ',Anna Berg,it is public,certificate'),
+      textOf(fixture, 'all.csv').replace(',,,certificate', ',Security office,it is public,certificate'),
     );
     fixture.describe('leave: leave.csv');
     await fixture.migrate(0);

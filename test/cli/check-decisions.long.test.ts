@@ -26,7 +26,7 @@ const LEAVING = ['--leave', 'leave.csv'];
 const check = (fixture: MigrationFixture, code: number, ...args: string[]): Promise<CheckDocument> =>
   fixture.json(code, 'check', 'source', 'target', '--items', ...args);
 const leave = (fixture: MigrationFixture, label: string, reason = 'only for tests'): void =>
-  fixture.write('leave.csv', `label,by,reason\n${label},Anna Berg,${reason}\n`);
+  fixture.write('leave.csv', `label,by,reason\n${label},Security office,${reason}\n`);
 const ledgerFiles = ({ dir }: MigrationFixture, kind = ''): string[] =>
   readdirSync(join(dir, '.keyferry/ledger'))
     .filter((name) => name.startsWith(kind))
@@ -144,7 +144,10 @@ test('a changed secret in a key file is open again, and only 16 bits about it ar
   const key = { kty: 'oct', kid: 'old', alg: 'A256GCM', k: randomBytes(32).toString('base64url') };
   const store = (pin: string): void => fixture.write('keys.jwk', JSON.stringify({ keys: [key], pin }));
   store('1234');
-  fixture.write('leave.csv', 'label,by,reason\nold,Anna Berg,only for tests\npin,Anna Berg,only for tests\n');
+  fixture.write(
+    'leave.csv',
+    'label,by,reason\nold,Security office,only for tests\npin,Security office,only for tests\n',
+  );
   expect(JSON.stringify(await check(fixture, 0, ...LEAVING))).not.toMatch(/tag|salt|digest/);
   const secret = sealsIn(fixture).filter(({ method }) => method === 'content');
   expect(secret).toMatchObject([{ tag: expect.stringMatching(/^\w{4}$/) }]);
@@ -169,7 +172,10 @@ describe('the seals of guessable secrets', () => {
       fixture.write('keys.jwk', JSON.stringify({ keys: [key], pin }));
     };
     const decide = (pinReason: string): void =>
-      fixture.write('leave.csv', `label,by,reason\nmac,Anna Berg,only for tests\npin,Anna Berg,${pinReason}\n`);
+      fixture.write(
+        'leave.csv',
+        `label,by,reason\nmac,Security office,only for tests\npin,Security office,${pinReason}\n`,
+      );
     store(1, '1234');
     decide('only for tests');
     const home = join(fixture.dir, '.keyferry');
@@ -199,7 +205,10 @@ describe('the seals of guessable secrets', () => {
     expect(await check(fixture, 2, ...LEAVING)).toMatchObject({
       error: { code: 'platform-unsupported', hint: expect.stringContaining('write a new reason') },
     });
-    fixture.write('leave.csv', 'label,by,reason\nmac,Anna Berg,still for tests\npin,Anna Berg,still for tests\n');
+    fixture.write(
+      'leave.csv',
+      'label,by,reason\nmac,Security office,still for tests\npin,Security office,still for tests\n',
+    );
     await check(fixture, 0, ...LEAVING);
     await check(fixture, 0, ...LEAVING);
   });
@@ -242,7 +251,7 @@ test('a YubiHSM is not cleared for a login that lacks domains, until a decision 
   expect([complete, items.some(({ label }) => label === 'old')]).toEqual([false, false]);
   expect(notes).toEqual([expect.stringMatching(/cannot see domains 2, 3\..*: hidden domains,NAME,REASON$/)]);
   expect((await fixture.keyferry('migrate', '--yes')).stdout).toContain('hidden domains,NAME,REASON');
-  const rows = items.map(({ label, id }) => `${label},${id},Anna Berg,they belong to the test team\n`);
+  const rows = items.map(({ label, id }) => `${label},${id},Security office,they belong to the test team\n`);
   fixture.write('leave.csv', `label,id,by,reason\n${rows.join('')}`);
   fixture.describe('leave: leave.csv');
   expect((await fixture.migrate(0)).check).toMatchObject({ canGo: true, complete: false });
@@ -255,7 +264,7 @@ test('a YubiHSM is not cleared for a login that lacks domains, until a decision 
 
 soakTest('an entry about hidden domains is no mistake when a login with all domains takes over', async () => {
   const { fixture, logIn } = await aYubiHsm(0xfff9);
-  const entry = 'keys: [hidden domains], disposition: leave, decided-by: Anna Berg, decision-reason: other teams';
+  const entry = 'keys: [hidden domains], disposition: leave, decided-by: Security office, decision-reason: other teams';
   fixture.describe(`decisions: [{ ${entry} }]`);
   logIn(0xfff9);
   expect(await check(fixture, 0)).toMatchObject({ complete: false });

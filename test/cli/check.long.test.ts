@@ -29,7 +29,7 @@ describe('--leave', () => {
   test('is remembered by the next check, but not for a key that was replaced since', async () => {
     const fixture = await halfMoved();
     expect(await check(fixture, ...BOTH)).toEqual([5, { a: 'same', b: 'only-here' }]);
-    fixture.write('leave.csv', 'label,by,reason\nb,Olga Berg,only a test key\nc,Olga Berg,a typo\n');
+    fixture.write('leave.csv', 'label,by,reason\nb,Payments team,only a test key\nc,Payments team,a typo\n');
     const { code, stdout, stderr } = await fixture.keyferry('check', ...LEAVING);
     expect([code, stdout, stderr]).toEqual([
       0,
@@ -44,13 +44,13 @@ describe('--leave', () => {
 
   test('takes a decision back if the new list lacks it', async () => {
     const fixture = await halfMoved();
-    fixture.write('leave.csv', 'Objects that stay\r\nID;Decided by;Why\r\n0x62;Olga Berg;"old; unused"\r\n');
+    fixture.write('leave.csv', 'Objects that stay\r\nID;Decided by;Why\r\n0x62;Payments team;"old; unused"\r\n');
     expect(await check(fixture, ...LEAVING)).toEqual([0, { a: 'same', b: 'left' }]);
     fixture.write('leave.csv', 'label,by,reason\n');
     expect(await check(fixture, ...LEAVING)).toEqual([5, { a: 'same', b: 'only-here' }]);
   });
 
-  test.each(['b,NAME,only a test key', 'b,Olga Berg,TODO', 'b,Olga Berg,', 'b,<who>,...'])(
+  test.each(['b,NAME,only a test key', 'b,Payments team,TODO', 'b,Payments team,', 'b,<who>,...'])(
     'refuses the row %s, and records nothing',
     async (row) => {
       const fixture = await aFixtureWithKeys([]);

@@ -23,7 +23,7 @@ test('retire --items lists every key that step 3 would destroy, also during the 
   const fixture = new MigrationFixture();
   const prefix = 'long-'.repeat(20);
   await fixture.fill(prefix, 4);
-  fixture.describe('inputs: { elsewhere: "nothing, says Anna" }');
+  fixture.describe('inputs: { elsewhere: "nothing, says Operations" }');
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
   const plan = async (...args: readonly string[]): Promise<string> =>

@@ -55,7 +55,7 @@ describe('the bash completion', () => {
 test('bash offers the playbooks, and the devices and runs of the folder', async () => {
   writeFileSync(
     join(cwd, 'devices.yaml'),
-    'approvers:\n  anna: {}\ndevices:\n  classic:\n    adapter: pkcs11\n  cluster: # new\n  $(touch bad):\n',
+    'approvers:\n  admin1: {}\ndevices:\n  classic:\n    adapter: pkcs11\n  cluster: # new\n  $(touch bad):\n',
   );
   for (const run of ['20261222-061214-26a685', '$(touch bad)'])
     mkdirSync(join(cwd, '.keyferry/runs', run), { recursive: true });

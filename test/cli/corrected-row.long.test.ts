@@ -134,7 +134,7 @@ test.for(everyNth(2, ['vault', 'kms']))(
     };
     fixture.add(row, (dataKey) => encryptKey('aes-cbc-nopad', kek, iv, dataKey));
     fixture.describe(
-      'deks: deks.csv\ninputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }',
+      'deks: deks.csv\ninputs: { elsewhere: "none, says Security office", allow_lost: "sign,verify,wrap,unwrap" }',
     );
     await fixture.migrate(0, ...ALL);
     expect(await fixture.opened()).not.toEqual(fixture.dataKeys);
@@ -181,7 +181,7 @@ test('a key that is corrected to the name of the new key is not taken for a row 
     sha256: '',
   };
   fixture.add(row, (dataKey) => encryptKey('aes-cbc-nopad', kek, iv, dataKey));
-  fixture.describe('deks: deks.csv\ninputs: { elsewhere: "none, says Anna Berg" }');
+  fixture.describe('deks: deks.csv\ninputs: { elsewhere: "none, says Security office" }');
   await fixture.migrate(0, ...ALL);
   const dataKey = fixture.dataKeys.get('a.dek') ?? Buffer.of();
   fixture.write('deks.csv', `path,key,algorithm,iv,sha256\na.dek,kek-0002,${row.algorithm},${row.iv},\n`);

@@ -1,4 +1,4 @@
-/** A data object with the disposition `destroy` goes the way of a key that cannot be switched off. */
+/** A data object with the disposition `destroy` goes the way of a key that cannot be disabled. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -16,7 +16,7 @@ import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
-const SAID = 'nothing else, says Anna';
+const SAID = 'nothing else, says Operations';
 const JUNK = 'decided-by: Security office, decision-reason: test keys from 2019';
 const entries = (...all: string[]) => `decisions:\n${all.map((entry) => `  - { ${entry} }\n`).join('')}`;
 const ROWS = 'label,wave,owner\nweb-0001,pilot,Web team\nweb-0002,1,Web team\npay-0001,1,Payments\n';
@@ -183,7 +183,7 @@ describe('mistakes', () => {
     [`elsewhere: "${SAID}"`, 'the entry selects no key'],
     ['keys: [web-0001], wave: 1', 'selects by keys already'],
     ['keys: [web-0001], disposition: destory', 'knows no disposition destory'],
-    ['keys: [web-0001], disposition: destroy, decided-by: Anna', 'destroy needs decision-reason'],
+    ['keys: [web-0001], disposition: destroy, decided-by: Operations', 'destroy needs decision-reason'],
     ['keys: [web-0001], disposition: leave, decided-by: NAME, decision-reason: old', 'the placeholder "NAME"'],
     ['keys: [web-0001], allow-lost: sing', 'knows no use or restriction sing'],
     [`keys: [pay-0001], disposition: destroy, ${JUNK}`, 'has no row in the list of keys'],
@@ -296,7 +296,10 @@ describe('a disposition', () => {
 
   test('keeps its key out of a single playbook', async () => {
     const fixture = await mixed();
-    fixture.write('keys.csv', 'label,disposition,decided-by,decision-reason\nfree-0001\nfree-0002,leave,Anna,unused\n');
+    fixture.write(
+      'keys.csv',
+      'label,disposition,decided-by,decision-reason\nfree-0001\nfree-0002,leave,Operations,unused\n',
+    );
     await fixture.json(0, 'run', 'to-hsm', '--keys', 'keys.csv', '--yes');
     expect(await fixture.labels('target')).toEqual(['free-0001']);
   });
@@ -306,7 +309,7 @@ describe('the disposition destroy', () => {
   const LIST = 'label,owner\ntmp-0001,nobody\nsign-0001,nobody\nkept-0001,Web team\n';
   const DESTROY = `owner: nobody, disposition: destroy, ${JUNK}`;
   const STATED = `keys: keys.csv\ninputs: { elsewhere: "${SAID}" }\n`;
-  const TRUST = 'keys: [sign-0001], trust-statement: "nothing was ever signed, says Anna"';
+  const TRUST = 'keys: [sign-0001], trust-statement: "nothing was ever signed, says Operations"';
 
   const junk = preparedOnce(async () => {
     const fixture = new MigrationFixture();
@@ -378,7 +381,7 @@ describe('the disposition destroy', () => {
   ])('destroys nothing while %s mistypes a key that is to stay', async (_name, lines, place) => {
     const fixture = await signed();
     fixture.describe(STATED + lines);
-    fixture.write('leave.csv', 'label,by,reason\nkept-001,Anna,the shop still needs it\n');
+    fixture.write('leave.csv', 'label,by,reason\nkept-001,Operations,the shop still needs it\n');
     await atDay(31, async () => {
       for (const command of [
         ['retire', '--step', '3', '--yes'],
@@ -387,7 +390,7 @@ describe('the disposition destroy', () => {
         expect(await refusal(fixture, ...command)).toContain(`${place} (kept-001). The run keeps its remaining keys.`);
       expect(await fixture.labels('source')).toHaveLength(3);
       fixture.describe(STATED + lines.replace('kept-001', 'kept-0001'));
-      fixture.write('leave.csv', 'label,by,reason\nkept-0001,Anna,the shop still needs it\n');
+      fixture.write('leave.csv', 'label,by,reason\nkept-0001,Operations,the shop still needs it\n');
       await fixture.keyferry('retire', '--step', '3', '--yes');
     });
     expect(await fixture.labels('source')).toEqual(['kept-0001']);
@@ -396,7 +399,7 @@ describe('the disposition destroy', () => {
   test('destroys nothing if a name is mistyped while a process waits for the signatures', async () => {
     const fixture = await junk();
     const describeWith = (label: string) => {
-      fixture.write('leave.csv', `label,by,reason\n${label && `${label},Anna,the shop still needs it\n`}`);
+      fixture.write('leave.csv', `label,by,reason\n${label && `${label},Operations,the shop still needs it\n`}`);
       fixture.describe(`${STATED}leave: leave.csv\n${entries(DESTROY, TRUST)}`);
     };
     describeWith('');
@@ -474,7 +477,7 @@ test('the statement "unused" starts the waiting time of its keys alone, and ends
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'yubihsm'));
   await fixture.fill('pay-', 2, { type: 'ec-p256' });
   const head = 'without-switch-off: true\n';
-  fixture.describe(head + entries('keys: [pay-0002], unused: "it has stopped, says Bert"'));
+  fixture.describe(head + entries('keys: [pay-0002], unused: "it has stopped, says Treasury"'));
   await fixture.migrate(0, '--allow-plaintext');
   const { edit } = await fixture.retire(4, 2);
   expect(edit?.lines.join('\n')).toMatch(/keys: \[pay-0001\]\n +# unused: confirmed/);

@@ -28,10 +28,10 @@ async function signedRun(lines = '', kind = {}): Promise<MigrationFixture> {
 const signedMove = preparedOnce(signedRun);
 
 const leaveFirst = (fixture: MigrationFixture): void =>
-  fixture.write('leave.csv', 'label,by,reason\npay-0001,Anna Berg,it must stay here\n');
+  fixture.write('leave.csv', 'label,by,reason\npay-0001,Security office,it must stay here\n');
 
 test.each<[string, readonly string[], (fixture: MigrationFixture) => void]>([
-  ['left behind by Anna Berg', ['pay-0002'], leaveFirst],
+  ['left behind by Security office', ['pay-0002'], leaveFirst],
   ['no longer in keys.csv', ['pay-0002'], (fixture) => fixture.write('keys.csv', 'label,wave\npay-0002,1\n')],
   ['in another wave', ['pay-0002'], (fixture) => fixture.write('keys.csv', 'label,wave\npay-0001,2\npay-0002,1\n')],
   [
@@ -89,7 +89,7 @@ test.each([
   expect(await objects()).toContain('pay-0001');
   leaveFirst(fixture);
   const { code, stderr } = await fixture.keyferry('migrate', '--yes');
-  expect([code, stderr]).toEqual([0, expect.stringMatching(/pay-0001 .*left behind by Anna Berg/)]);
+  expect([code, stderr]).toEqual([0, expect.stringMatching(/pay-0001 .*left behind by Security office/)]);
   expect(await objects()).toEqual(labels);
 });
 
@@ -99,7 +99,7 @@ test('a command for one wave does not continue the signed destruction of another
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
   const destroy = (code: number, wave: string) =>
-    fixture.retire(code, 3, '--skip-wait', '--wave', wave, '-i', 'elsewhere=nothing, says Anna');
+    fixture.retire(code, 3, '--skip-wait', '--wave', wave, '-i', 'elsewhere=nothing, says Operations');
   await destroy(4, '2');
   await fixture.sign();
   await destroy(4, '1');
@@ -154,7 +154,7 @@ soakTest('a second old device can go under the name of a first one that is still
   await fixture.json(5, 'check');
   swapDevices(fixture, 'source', 'spare');
   await fixture.fill('next-', 1);
-  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna" }');
+  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Operations" }');
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
   await fixture.retire(4, 3, '--skip-wait');
@@ -204,7 +204,7 @@ soakTest('migrate says how to finish a run whose device was renamed', async () =
 soakTest('the screens say what to do if the data was copied to another folder', async () => {
   const fixture = new MigrationFixture();
   const describe = (folder: string): void =>
-    fixture.describe(`data: ${folder}/files.csv\ninputs: { elsewhere: "nothing, says Anna" }`);
+    fixture.describe(`data: ${folder}/files.csv\ninputs: { elsewhere: "nothing, says Operations" }`);
   await fixture.fill('archive-', 1, { isExportable: false });
   await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', '1');
   describe('data');

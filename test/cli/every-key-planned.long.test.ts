@@ -27,7 +27,7 @@ test('a key that no stage can serve has a line in the plan, unless it is left be
   const { stdout, code } = await fixture.keyferry('migrate', '--dry-run');
   expect([code, stdout]).toEqual([0, expect.stringContaining('Stays on source: 1 key (fixed): not extractable; keys')]);
   expect((await fixture.migrate(0, '--dry-run')).withoutStage).toMatchObject([{ count: 1, examples: ['fixed'] }]);
-  fixture.write('leave.csv', 'label,by,reason\nfixed,Anna Berg,nothing derives from it\n');
+  fixture.write('leave.csv', 'label,by,reason\nfixed,Security office,nothing derives from it\n');
   fixture.describe('leave: leave.csv');
   expect((await fixture.migrate(0, '--dry-run')).withoutStage).toBeUndefined();
 });

@@ -107,7 +107,7 @@ test('says on the screen and in the folder that a check is missing, has failed o
 test('shows where the operator has overridden the gate', async () => {
   const { fixture, runs } = await aMigration();
   await changeKey(fixture, 'source', 'a', 'delete-key');
-  const reason = 'Olga Berg: key a was only a test';
+  const reason = 'Payments team: key a was only a test';
   await fixture.json('rollback', String(runs[0]), '--yes', '--override', reason);
   expect((await fixture.keyferry(...writing('proof'))).stdout).toContain(reason);
   for (const name of ['VERIFY.txt', 'report.html', 'overview.json'])

@@ -48,18 +48,18 @@ afterAll(() => {
 });
 
 const DONE: readonly Entry[] = [
-  { kind: 'owner', event: 'started', pid: 1, host: 'vault-1', operator: 'olga', version: '0.1.0' },
+  { kind: 'owner', event: 'started', pid: 1, host: 'vault-1', operator: 'duty', version: '0.1.0' },
   anItem(0, 'migrated'),
   { kind: 'phase', generation: 1, from: 'moving', to: 'done', reason: null },
   { kind: 'owner', event: 'stopped', pid: 1, host: 'vault-1' },
 ];
 
-/** Alice and Bob have approved the step `pair`. */
+/** Auditor and Custodian have approved the step `pair`. */
 function approvals(): readonly Entry[] {
   const request = newRequest({ generation: 1, step: 'pair', quorum: 2, validForMs: 1000, now: Date.now() });
   const { digest } = aPlanHead();
   const step = { kind: 'approval', generation: 1, step: 'pair', nonce: request.nonce } as const;
-  const signed = ['alice', 'bob'].map((approver): Entry => {
+  const signed = ['auditor', 'custodian'].map((approver): Entry => {
     const text = statementText({ run: REPORT_RUN, digest, approver, request });
     const { key } = person(approver);
     return {
@@ -76,12 +76,12 @@ function approvals(): readonly Entry[] {
   return [
     { ...step, event: 'requested', quorum, expiresAt },
     ...signed,
-    { ...step, event: 'granted', approvers: ['alice', 'bob'] },
+    { ...step, event: 'granted', approvers: ['auditor', 'custodian'] },
   ];
 }
 
 async function aRunIn(folder: string, entries: readonly Entry[]): Promise<string> {
-  const approvers = { alice: person('alice').key.sha256, bob: person('bob', 'p-256').key.sha256 };
+  const approvers = { auditor: person('auditor').key.sha256, custodian: person('custodian', 'p-256').key.sha256 };
   const items = [aPlanItem(0, aRecord('payments-1'))];
   await (await aReportJournal(items, entries, folder, { approvers, salt: SALT })).close();
   return folder;
@@ -133,7 +133,7 @@ beforeAll(async () => {
 
 describe('the evidence folder', () => {
   test('holds the record, the signed approvals, and a signed list of files', async () => {
-    const statements = ['1-pair-alice', '2-pair-bob'].flatMap((name) =>
+    const statements = ['1-pair-auditor', '2-pair-custodian'].flatMap((name) =>
       ['pem', 'sig', 'txt'].map((end) => `approvals/${name}.${end}`),
     );
     const others = [
@@ -146,7 +146,7 @@ describe('the evidence folder', () => {
       'report.html',
     ];
     expect(namesIn(at('evidence'))).toEqual([...others, ...statements].sort());
-    expect(JSON.parse(readFileSync(at('evidence/record.json'), 'utf8'))).toMatchObject({ operator: 'olga' });
+    expect(JSON.parse(readFileSync(at('evidence/record.json'), 'utf8'))).toMatchObject({ operator: 'duty' });
     expect(isAcceptedByHand(aCopy())).toBe(true);
     const prose = guide.split('\n').filter((line) => !line.startsWith('    '));
     expect(prose.filter((line) => line.length > 80)).toEqual([]);
@@ -276,8 +276,8 @@ test('a witness signs later, and a time stamp is valid after its certificate has
   openssl(
     'ts -reply -config authority.conf -queryfile request.tsq -signer authority.pem -inkey authority.key -out evidence/SHA256SUMS.tsr',
   );
-  cpSync(keyOf('bob'), join(place, 'witness.pem'));
-  cpSync(publicKeyOf('bob'), join(place, 'witness.pub'));
+  cpSync(keyOf('custodian'), join(place, 'witness.pem'));
+  cpSync(publicKeyOf('custodian'), join(place, 'witness.pub'));
 
   const text = readFileSync(join(folder, 'VERIFY.txt'), 'utf8');
   const checked = inShell(folder, commandsOf([6], text));
@@ -296,7 +296,7 @@ test('a witness signs later, and a time stamp is valid after its certificate has
     signature: 'SHA256SUMS.sig',
     others: later,
   });
-  expect((await check(folder, 'bob', '--json')).json).toMatchObject({ signature: 'SHA256SUMS.witness.sig' });
+  expect((await check(folder, 'custodian', '--json')).json).toMatchObject({ signature: 'SHA256SUMS.witness.sig' });
 });
 
 describe('the signing key', () => {
@@ -340,8 +340,8 @@ describe('the signing key', () => {
 
   test.each([
     ['operator', 'der', (signature: Buffer) => signature],
-    ['bob', 'der', (signature: Buffer) => Buffer.from(signature.toString('base64'))],
-    ['bob', 'ieee-p1363', (signature: Buffer) => signature],
+    ['custodian', 'der', (signature: Buffer) => Buffer.from(signature.toString('base64'))],
+    ['custodian', 'ieee-p1363', (signature: Buffer) => signature],
     ['curve', 'ieee-p1363', (signature: Buffer) => signature],
   ] as const)('can stay in an HSM: %s signs the list there (%s)', async (name, dsaEncoding, form) => {
     person(name, 'p-384');
@@ -424,7 +424,7 @@ describe('keyferry evidence fails and leaves no files', () => {
 
     const damaged = await aRunIn(at('damaged'), DONE);
     const database = openSqlite({ path: join(damaged, 'runs', REPORT_RUN, 'journal.db') });
-    database.exec("UPDATE entries SET payload = replace(payload, 'olga', 'eve!') WHERE kind = 1");
+    database.exec("UPDATE entries SET payload = replace(payload, 'duty', 'eve!') WHERE kind = 1");
     database.close();
     expect(await refused(damaged)).toMatchObject({ code: 8, stderr: expect.stringContaining('was altered') });
     expect(existsSync(at('new'))).toBe(false);

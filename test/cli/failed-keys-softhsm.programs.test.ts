@@ -52,7 +52,7 @@ function withFailingKeys(scene: (typeof SCENES)[number], count: number): Migrati
   return new MigrationFixture(devices.join(''), { SOFTHSM2_CONF: conf, PIN: pin });
 }
 
-const STATEMENT = 'inputs: { elsewhere: "nothing else, says Anna" }';
+const STATEMENT = 'inputs: { elsewhere: "nothing else, says Operations" }';
 
 test('the other keys get all their stages, no wrapping pair stays, and a row under leave ends it', async () => {
   const fixture = withFailingKeys('few', 3);
@@ -63,7 +63,7 @@ test('the other keys get all their stages, no wrapping pair stays, and a row und
     expect(openWork).toMatchObject([{ what: 'decision', count: 3, text: expect.stringContaining(`${runs[0]?.run}`) }]);
     expect(await fixture.labels('target')).toEqual(['fixed', 'moves']);
   }
-  const rows = [1, 2, 3].map((number) => `failing-${number},Anna,nobody uses it\n`);
+  const rows = [1, 2, 3].map((number) => `failing-${number},Operations,nobody uses it\n`);
   fixture.write('leave.csv', `label,by,reason\n${rows.join('')}`);
   fixture.describe(`${STATEMENT}\nleave: leave.csv`);
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);

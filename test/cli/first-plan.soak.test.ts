@@ -44,7 +44,7 @@ class Operator {
   #answer({ what, objects, text }: Tasks[number]): void {
     this.asked.add(what);
     const [fixture, inputs, lines] = [this.#fixture, this.#inputs, this.#lines];
-    const statement = 'that is so, says Anna';
+    const statement = 'that is so, says Operations';
     const answers: Record<string, () => unknown> = {
       plaintext: () => this.#options.add('--allow-plaintext'),
       'cut-over': () => this.#options.add('--cut-over'),

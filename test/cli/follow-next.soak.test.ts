@@ -116,7 +116,7 @@ test('from a Luna to CloudHSM, with successors, files and the destruction', asyn
       newcomer.edit(
         'devices.yaml',
         /# approvers:[\s\S]*/,
-        'approvers: { anna: { public-key: anna.pem }, bert: { public-key: bert.pem } }\n',
+        'approvers: { admin1: { public-key: admin1.pem }, admin2: { public-key: admin2.pem } }\n',
       );
     if (screen.includes('waits for signatures')) await fixture.sign();
   });

@@ -10,7 +10,7 @@ import { sized, soakTest } from '../support/runner/sizes.ts';
 import { prepareYubiHsm } from '../support/yubihsm/working-keys.ts';
 
 const lines = (inputs = '', more = ''): string =>
-  `escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna", ${inputs} }\n${more}`;
+  `escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Operations", ${inputs} }\n${more}`;
 
 const withHash = (fixture: MigrationFixture, hash: string): Promise<string[]> =>
   fixture.labels('target', `key.hmac_hash == "${hash}"`);
@@ -97,7 +97,7 @@ soakTest('a YubiHSM names its hashes, so only the one that KMS lacks needs a con
     ['generate-hmac-key', { id: 20, label: 'strong', algorithm: 'hmac-sha512', can }],
     ['generate-hmac-key', { id: 21, label: 'weak', algorithm: 'hmac-sha1', can }],
   ]);
-  fixture.describe('inputs: { elsewhere: "nothing, says Anna" }');
+  fixture.describe('inputs: { elsewhere: "nothing, says Operations" }');
   expect(asked(await fixture.migrate(4))).toContain('1 HMAC key (weak)');
   await fixture.migrate(0, '--cut-over', '-i', 'hmac_hash=sha256');
   expect(await withHash(fixture, 'sha512')).toEqual(['strong']);

@@ -51,7 +51,7 @@ test('the examples in migration.yaml are valid without their comment signs', asy
 
   const filledIn = JSON.stringify({ ...parse(required), inputs, decisions })
     .replace('REASON', 'nobody has ever used it')
-    .replaceAll('NAME', 'Anna Berg');
+    .replaceAll('NAME', 'Security office');
   writeFileSync(join(cwd, 'migration.yaml'), filledIn);
   const pair = ['--type', 'ec-p256', '--count', '1', '--prefix', 'web-', '--nonextractable-share', '1'];
   await keyferry('simulator', 'fill', 'source', ...pair);

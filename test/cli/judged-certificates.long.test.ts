@@ -151,7 +151,9 @@ describe('a statement about trust', () => {
     expect(JSON.stringify(await fixture.json(0, 'overview'))).toContain('"what":"trust"');
     fixture.describe(`${INPUTS}\n${trusting(Buffer.from('web').toString('hex'))}`);
     expect(await reasonIn(fixture)).toMatch(/made for another key or successor|does not cover a key that has appeared/);
-    fixture.describe(`${INPUTS}\ntrust: [{ keys: [web], statement: "they have the second successor, says Anna" }]`);
+    fixture.describe(
+      `${INPUTS}\ntrust: [{ keys: [web], statement: "they have the second successor, says Operations" }]`,
+    );
     await fixture.migrate(0);
   });
 
@@ -165,7 +167,7 @@ describe('a statement about trust', () => {
 });
 
 describe('the certificates of a key that moves without them', () => {
-  const WITHOUT = 'inputs: { without_certificates: true, elsewhere: "nothing, says Anna" }';
+  const WITHOUT = 'inputs: { without_certificates: true, elsewhere: "nothing, says Operations" }';
 
   test('are kept in a file, which counts only while it is whole', async () => {
     const fixture = await withWeb([OLD, ROOT], { target: 'yubihsm', isExportable: true });

@@ -4,12 +4,12 @@ import { leavingUsers } from '../support/cloudhsm/other-users.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { everyNth } from '../support/runner/sizes.ts';
 
-const CLUSTER = ', nodes: 2, crypto-users: [owner, bert, carl], user: owner';
-const OTHER_USERS = leavingUsers('bert', 'carl');
-const INPUTS = 'elsewhere: "no data, says Anna Berg"';
+const CLUSTER = ', nodes: 2, crypto-users: [owner, admin2, carl], user: owner';
+const OTHER_USERS = leavingUsers('admin2', 'carl');
+const INPUTS = 'elsewhere: "no data, says Security office"';
 
 async function generate(fixture: MigrationFixture, device: string, isExportable = false): Promise<void> {
-  const quorum = '--share-crypto-users bert carl --use-key-quorum-value 2 --manage-key-quorum-value 2';
+  const quorum = '--share-crypto-users admin2 carl --use-key-quorum-value 2 --manage-key-quorum-value 2';
   const attributes = `id=0x01 encrypt=true decrypt=true sign=false verify=false extractable=${isExportable}`;
   const lines = [
     'login --username owner --role crypto-user --password simulated-password',

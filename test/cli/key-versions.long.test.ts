@@ -91,7 +91,7 @@ describe('into an HSM', () => {
     const fixture = new Fixture('pkcs11', 'leave: leave.csv');
     fixture.create('orders', 3, { exportable: false });
     const leaving = async (label: string): Promise<number | null> => {
-      fixture.write('leave.csv', `label,by,reason\n${label},Anna Berg,the shop is closed\n`);
+      fixture.write('leave.csv', `label,by,reason\n${label},Security office,the shop is closed\n`);
       return (await fixture.keyferry('check')).code;
     };
     expect([await leaving('orders'), await leaving('orders:v*')]).toEqual([5, 0]);

@@ -21,7 +21,7 @@ import { materialsOn } from '../support/playbooks/playbook-fixture.ts';
 import { everyNth } from '../support/runner/sizes.ts';
 
 const ALL = ['--allow-plaintext', '--cut-over'];
-const INPUTS = 'inputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }';
+const INPUTS = 'inputs: { elsewhere: "none, says Security office", allow_lost: "sign,verify,wrap,unwrap" }';
 
 /** Returns the runs that have moved the KEK, rewrapped its data key, and put the result in place. */
 async function moveKek(fixture: SimulatedDeks): Promise<string[]> {
@@ -66,7 +66,7 @@ test.for(everyNth(2, ['kms', 'vault'], 1))(
   },
 );
 
-test('a rollback keeps a copy in KMS whose source is switched off', async () => {
+test('a rollback keeps a copy in KMS whose source is disabled', async () => {
   const fixture = new SimulatedDeks('pkcs11', 'kms');
   editFile(fixture, 'devices.yaml', 'approvers:', `${simulated('spare', 'pkcs11')}approvers:`);
   await fixture.fill('kek-', 1);

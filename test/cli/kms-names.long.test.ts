@@ -173,7 +173,7 @@ soakTest('a renamed key of a YubiHSM keeps its prepared key, up to its destructi
   await fixture.retire(0, 3, '--skip-wait', ...statement);
   expect(yubiHsm.keys(old)).toEqual([]);
   await fixture.json(0, 'check');
-  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
   expect(await fixture.mapping()).toMatchObject([
     { label: 'disk', new_id: disk, alias: 'alias/app/disk' },
     { label: 'seal', new_id: seal },

@@ -50,7 +50,7 @@ soakTest(
     );
     await fixture.fill('disk-', 1);
     await fixture.fill('locked-', 1, { isExportable: false });
-    fixture.describe('escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna Berg" }');
+    fixture.describe('escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Security office" }');
     expect((await fixture.keyferry('plan', '--format', 'html')).stdout).toMatch(
       /How to back out.*target has encrypted with a copy cannot be decrypted.*cannot undo that a computer has seen/s,
     );
@@ -60,12 +60,14 @@ soakTest(
     expect(stdout).toContain('target has 1 AES key of source, but reads only its own format of ciphertext.');
     expect(stdout.match(/still work/g)).toHaveLength(1);
 
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
     const read = (name: string): string => readFileSync(join(fixture.dir, 'evidence', name), 'utf8');
     expect(JSON.parse(read('checks/1-source.json')).items).toContainEqual(
-      expect.objectContaining({ label: 'locked-0001', statement: 'nothing, says Anna Berg' }),
+      expect.objectContaining({ label: 'locked-0001', statement: 'nothing, says Security office' }),
     );
-    expect(read('report.html')).toMatch(/nothing, says Anna Berg.*the applications no longer use 1 replaced key/s);
+    expect(read('report.html')).toMatch(
+      /nothing, says Security office.*the applications no longer use 1 replaced key/s,
+    );
     expect(read('report.html')).toMatch(/"moved \(spare\)".*"moved \(target\)"/s);
     expect(read('report.html')).not.toContain('spare (target)');
     const [answers, attention] = read('report.html').split('<h2>');

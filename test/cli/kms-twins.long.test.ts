@@ -167,7 +167,7 @@ test('the plan blocks an alias that cannot move to a key of another type or usag
 soakTest('both devices can go in the end', async () => {
   const kms = await servedTarget();
   const fixture = await new Twins(kms).create(TYPES);
-  const inputs = { wrapping_bits: 2048, elsewhere: 'nothing, says Anna', allow_lost: 'sign,verify,wrap,unwrap' };
+  const inputs = { wrapping_bits: 2048, elsewhere: 'nothing, says Operations', allow_lost: 'sign,verify,wrap,unwrap' };
   const lines = `to: target\nescrow: spare\ninputs: ${JSON.stringify(inputs)}`;
   for (const device of ['source', 'twin']) {
     fixture.write(`${device}.yaml`, `keyferry: 1\nmigration: ${device}\nfrom: ${device}\n${lines}\n`);

@@ -8,7 +8,7 @@ import { type MigrationFixture, simulated, trusting, waits } from '../support/mi
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
 const lines = (inputs = '', more = ''): string =>
-  `escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna", ${inputs} }\n${more}`;
+  `escrow: spare\ninputs: { wrapping_bits: 2048, elsewhere: "nothing, says Operations", ${inputs} }\n${more}`;
 const LIST = 'keys: keys.csv';
 
 async function screenOf(fixture: MigrationFixture, ...args: readonly string[]): Promise<string> {

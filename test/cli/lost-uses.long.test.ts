@@ -67,11 +67,11 @@ soakTest('Luna to CloudHSM needs no consent', async () => {
 
 test('a decision covers a key whose copy lacks uses', async () => {
   const fixture = await movedTo('vault');
-  fixture.write('leave.csv', 'label,by,reason\npayments-0001,Anna Berg,only encrypts\n');
+  fixture.write('leave.csv', 'label,by,reason\npayments-0001,Security office,only encrypts\n');
   expect(await fixture.json(0, 'check', '--leave', 'leave.csv')).toMatchObject({ counts: { 'left-behind': 1 } });
 });
 
-test('the attributes of a playbook are consent to the uses that they switch off', async () => {
+test('the attributes of a playbook are consent to the uses that they disable', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('payments-', 1);
   const shipped = readFileSync(new URL('../../playbooks/to-hsm.yaml', import.meta.url), 'utf8');

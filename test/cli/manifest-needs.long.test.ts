@@ -10,11 +10,11 @@ import { MigrationFixture, preparedOnce, simulated, waits, work } from '../suppo
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
-const PLAIN = ['-i', 'prefix=', '-i', 'elsewhere=no other data, says Anna Berg', '--yes'];
+const PLAIN = ['-i', 'prefix=', '-i', 'elsewhere=no other data, says Security office', '--yes'];
 const CONSENT = ['-i', 'allow_lost=wrap,unwrap,sign,verify', '-i', 'elsewhere=nothing'];
 const CHECK = ['check', 'source', 'target', '--json', '--items'];
 
-/** Both files are in place, and the old key is switched off. */
+/** Both files are in place, and the old key is disabled. */
 const switchedOff = preparedOnce(async () => {
   const fixture = await withListedFiles();
   await fixture.migrate(0, '--allow-plaintext', '--cut-over');

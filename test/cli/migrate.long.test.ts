@@ -30,7 +30,7 @@ const planWith = (
 };
 
 describe('a list of keys', () => {
-  const TABLE = 'label,new-label,Owner\nkey-0001,Zürich,"Berg, Anna"\nkey-0003,,\n';
+  const TABLE = 'label,new-label,Owner\nkey-0001,Zürich,"Cards, Europe"\nkey-0003,,\n';
 
   test('gives the same plan however people have saved it', async () => {
     const fixture = await aFixture();
@@ -38,13 +38,13 @@ describe('a list of keys', () => {
       TABLE,
       `\ufeff${TABLE.replaceAll('\n', '\r\n')}`,
       Buffer.from(`\ufeff${TABLE}`, 'utf16le'),
-      'Keys of the payments team;;\n;;\nLABEL;New Label;Owner\n\n key-0001 ;Zürich;Berg, Anna\n;;\nkey-0003;;',
-      'Key name\tnew_name\tOwner\nkey-0001\tZürich\tBerg, Anna\nkey-0003\n',
+      'Keys of the payments team;;\n;;\nLABEL;New Label;Owner\n\n key-0001 ;Zürich;Cards, Europe\n;;\nkey-0003;;',
+      'Key name\tnew_name\tOwner\nkey-0001\tZürich\tCards, Europe\nkey-0003\n',
       fixture.workbook([
         ['Keys of the payments team'],
         [],
         ['Label', 'New-Label', 'Owner'],
-        ['key-0001', 'Zürich', 'Berg, Anna'],
+        ['key-0001', 'Zürich', 'Cards, Europe'],
         [],
         ['key-0003'],
       ]),
@@ -54,7 +54,7 @@ describe('a list of keys', () => {
       expect([format, items.map(({ label, newName, columns }) => [label, newName, columns])]).toEqual([
         5,
         [
-          ['key-0001', { label: 'Zürich' }, { Owner: 'Berg, Anna' }],
+          ['key-0001', { label: 'Zürich' }, { Owner: 'Cards, Europe' }],
           ['key-0003', undefined, undefined],
         ],
       ]);
@@ -212,7 +212,7 @@ describe('a migration', () => {
   test('takes one wave, and retires neither other waves nor what is left behind', async () => {
     const fixture = await aFixture();
     fixture.write('keys.csv', 'label,wave\nkey-0001,Pilot\nkey-0002,rest\nkey-0003,rest\n');
-    fixture.write('leave.csv', 'label,by,reason\nkey-0003,Anna Berg,the test system was shut down in May\n');
+    fixture.write('leave.csv', 'label,by,reason\nkey-0003,Security office,the test system was shut down in May\n');
     fixture.describe(`keys: keys.csv\nleave: leave.csv\n${QUICK}`);
     expect(await fixture.json(2, 'migrate', '--wave', 'pilto')).toMatchObject({ error: { code: 'manifest-invalid' } });
     expect(await fixture.migrate(0, '--wave', 'pilot')).toMatchObject({ state: 'done', check: { canGo: false } });

@@ -28,14 +28,16 @@ test('the page of the whole migration shows each stage only when it is reached, 
   expect(oldReport).toContain('the whole migration has 1 open point');
   expect(oldReport).not.toContain('List this data');
 
-  fixture.describe('decisions: [{ keys: [data-0001], disposition: leave, decided-by: Anna, decision-reason: old }]');
+  fixture.describe(
+    'decisions: [{ keys: [data-0001], disposition: leave, decided-by: Operations, decision-reason: old }]',
+  );
   await fixture.json(0, 'check');
   expect((await pageOf(fixture)).headline).toBe('4 of 4 keys are moved or replaced.');
 
-  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Anna Berg" }');
+  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "no data of R&D, says Security office" }');
   expect(await pageOf(fixture)).toMatchObject({
     stages: [4, 4, 0, 0, 0],
-    page: expect.stringContaining('no data of R&amp;D, says Anna Berg'),
+    page: expect.stringContaining('no data of R&amp;D, says Security office'),
   });
   await fixture.retire(0, 1);
   expect((await pageOf(fixture)).stages).toEqual([4, 4, 4, 0, 0]);
@@ -60,9 +62,9 @@ test('the page of the whole migration shows each stage only when it is reached, 
     stages: [4, 4, 4, 4, 4],
   });
   expect(page).toMatch(
-    /4 keys to be destroyed.*<b>anna<\/b> <span class="time">\d{4}-.*<b>bert<\/b>.*approved \(2 of 2\)/s,
+    /4 keys to be destroyed.*<b>admin1<\/b> <span class="time">\d{4}-.*<b>admin2<\/b>.*approved \(2 of 2\)/s,
   );
-  expect(page).toContain('no data of R&amp;D, says Anna Berg');
+  expect(page).toContain('no data of R&amp;D, says Security office');
   const { stdout: csv } = await fixture.keyferry('report', '--all', '--format', 'csv');
   const [heading = [], ...rows] = csv
     .trimEnd()

@@ -51,7 +51,7 @@ async function expectRefusals(fixture: MigrationFixture): Promise<void> {
     ['check'],
     ['retire', '--step', '1', '--yes'],
     ['run', 'destroy.yaml', '--yes'],
-    ['run', 'destroy.yaml', '--yes', '--override', 'the files are obsolete, says Anna Berg'],
+    ['run', 'destroy.yaml', '--yes', '--override', 'the files are obsolete, says Security office'],
   ]) {
     const { code, output } = runWithout(FILES, fixture, [...args, '--json']);
     expect([args, code], output).toEqual([args, 8]);

@@ -39,7 +39,7 @@ test.each([
   ['tags=team', /must be like team=payments/],
   ['tags=aws:team=shop', /aws: is reserved/],
   ['expires=90days', /write 90d/],
-  ['users=bob', /is not the ARN of a principal/],
+  ['users=custodian', /is not the ARN of a principal/],
   ['administrators=arn:aws:iam::111122223333:group/admins', /no groups/],
   ['alias_prefix=shop/', /alias\/payments/],
 ])('to AWS KMS, %s exits with 2 in a migration and in a single playbook', async (input, message) => {

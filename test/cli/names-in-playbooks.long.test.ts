@@ -187,7 +187,7 @@ soakTest('keys that have shared a label get it back', async () => {
   expect(await fixture.labels('source')).toEqual(['master', 'master']);
 });
 
-const STATED = 'inputs: { elsewhere: "nothing, says Anna Berg" }';
+const STATED = 'inputs: { elsewhere: "nothing, says Security office" }';
 
 test('without the state directory, a renamed key gets no second successor with its id', async () => {
   const fixture = new MigrationFixture();
@@ -208,7 +208,7 @@ test('without the state directory, a renamed key gets no second successor with i
 test('keys that share an id on the old device get successors one after the other', async () => {
   const fixture = new MigrationFixture();
   for (const name of ['orders/01', 'bills/01']) {
-    fixture.describe(`inputs: { elsewhere: "no data under ${name}, says Anna" }`);
+    fixture.describe(`inputs: { elsewhere: "no data under ${name}, says Operations" }`);
     await generate(fixture, 'source', name, false);
     expect(work(await fixture.migrate(0))).toEqual({ replace: 1 });
   }

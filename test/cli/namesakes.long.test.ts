@@ -44,7 +44,7 @@ test('a successor counts only for its own key, and the other key gets one when i
   expect(await fixture.json(5, 'check')).toMatchObject({ counts: { 'open-trust': 2 } });
 });
 
-test('private keys move, but are not switched off, because then nothing would tell them apart', async () => {
+test('private keys move, but are not disabled, because then nothing would tell them apart', async () => {
   const fixture = new MigrationFixture();
   for (const half of ['first', 'second']) await generatePair(fixture, true, half);
   expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit 0.*retire will refuse both; give one of them/);

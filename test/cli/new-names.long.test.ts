@@ -59,7 +59,7 @@ soakTest('plain runs find a renamed successor, from the re-encryption to the des
   await addStranger(fixture);
   const run = async (code: number, ...args: readonly string[]) =>
     (await fixture.json(code, 'run', ...args, '--yes')).summary;
-  const retiring = ['-i', 'prefix=archive-', '-i', 'elsewhere=no other data, says Anna Berg'];
+  const retiring = ['-i', 'prefix=archive-', '-i', 'elsewhere=no other data, says Security office'];
   expect(await run(0, 'replace-keys', '-i', 'prefix=archive-')).toMatchObject({ skipped: 1 });
   expect(await run(0, 'reencrypt-data', '-i', `manifest=${MANIFEST}`, '--allow-plaintext')).toMatchObject({
     migrated: 2,

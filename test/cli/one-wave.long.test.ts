@@ -37,7 +37,7 @@ soakTest('a wave asks nothing about the keys of another one, and counts the unli
 
 soakTest('no wave mentions an object that is left behind', async () => {
   const fixture = await withWaves();
-  fixture.write('leave.csv', 'label,by,reason\nold-root,Anna,expired\nstray-0001,Anna,never used\n');
+  fixture.write('leave.csv', 'label,by,reason\nold-root,Operations,expired\nstray-0001,Operations,never used\n');
   fixture.describe('keys: keys.csv\nleave: leave.csv\ninputs: { wrapping_bits: 2048 }');
   for (const args of [['--dry-run'], ['--out', 'pilot.plan'], ['--yes']])
     expect(await screenOf(fixture, 'migrate', '--wave', 'pilot', ...args)).not.toMatch(/old-root|stray-0001/);

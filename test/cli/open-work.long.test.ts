@@ -10,7 +10,7 @@ import { MigrationFixture, simulated, work } from '../support/migration/migratio
 import { soakTest } from '../support/runner/sizes.ts';
 
 const DAY_MS = 86_400_000;
-const STATED = 'inputs: { elsewhere: "nothing, says Anna" }';
+const STATED = 'inputs: { elsewhere: "nothing, says Operations" }';
 const QUICK_KMS = Object.entries({ region: 'eu-west-1', 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE })
   .map(([name, value]) => `, ${name}: ${JSON.stringify(value)}`)
   .join('');
@@ -76,7 +76,7 @@ soakTest('all screens name the waiting time of an edited playbook, and tell step
   await fixture.fill('payments-', 1);
   await fixture.migrate(0);
   await fixture.retire(0, 1);
-  expect(await screenOf(fixture, 'overview', '--items')).toMatch(/1 +\S stopped encrypting\n(?![\s\S]*switched off)/);
+  expect(await screenOf(fixture, 'overview', '--items')).toMatch(/1 +\S stopped encrypting\n(?![\s\S]*disabled)/);
   await fixture.retire(0, 2);
   const shipped = readFileSync(join(import.meta.dirname, '../../playbooks/retire-keys-3-destroy.yaml'), 'utf8');
   fixture.write('retire-keys-3-destroy.yaml', shipped.replace('default: 30', 'default: 90'));

@@ -164,7 +164,8 @@ describe('--migration from another folder', () => {
   test('a folder with other devices does not write into the state directory of the migration', async () => {
     const [project, rehearsal] = [await withKey('aes-256'), folderOfTest()];
     await project.migrate(0);
-    for (const name of ['devices.yaml', 'anna.pem', 'bert.pem']) cpSync(join(project.dir, name), join(rehearsal, name));
+    for (const name of ['devices.yaml', 'admin1.pem', 'admin2.pem'])
+      cpSync(join(project.dir, name), join(rehearsal, name));
     const before = snapshotOf(project.dir);
     const { exitsWith, run } = commandsIn(rehearsal);
     const check = ['check', '-m', join(project.dir, 'migration.yaml')];

@@ -9,7 +9,7 @@ import { MigrationFixture, simulated, trusting, work } from '../support/migratio
 import { soakTest } from '../support/runner/sizes.ts';
 
 const OLD_ID = '9a'.repeat(20);
-const STATED = `inputs: { elsewhere: "nothing, says Anna Berg", subject: CN=zone }\n${trusting('zone')}`;
+const STATED = `inputs: { elsewhere: "nothing, says Security office", subject: CN=zone }\n${trusting('zone')}`;
 
 const pair = (label: string, id: string, more = ''): string =>
   `generate-ec-key-pair, with: { curve: P-256, label: ${label}, id: "${id}"${more} }`;

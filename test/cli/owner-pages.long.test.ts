@@ -36,7 +36,7 @@ const afterPilot = preparedOnce(async () => {
   const rows = encryptFile(fixture, 'bookings.bin', 'ledger-0001') + encryptFile(fixture, 'sessions.bin', 'vault-0001');
   fixture.write(MANIFEST, HEADING + rows);
   fixture.write('keys.csv', LIST);
-  fixture.write('leave.csv', 'label,by,reason\njunk-0001,Anna,a test key\n');
+  fixture.write('leave.csv', 'label,by,reason\njunk-0001,Operations,a test key\n');
   fixture.describe(`${MIGRATION}\ninputs: { ${INPUTS} }`);
   await fixture.migrate(4, '--wave', 'pilot', '--allow-plaintext');
   return fixture;
@@ -97,13 +97,13 @@ soakTest(
     await expectOnlyOwnKeys(fixture);
 
     fixture.certify();
-    const statement = 'elsewhere: "no data needs web-0001, pay-0001 or any other key, says Anna"';
+    const statement = 'elsewhere: "no data needs web-0001, pay-0001 or any other key, says Operations"';
     fixture.describe(`${MIGRATION}\ninputs: { ${INPUTS}, ${statement} }\n${trusting('tls-0001')}`);
     await fixture.migrate(0, '--allow-plaintext', '--cut-over');
     await fixture.retire(0, 1);
     await fixture.retire(0, 2);
     expect(await pageOf(fixture, '--owner', 'Web team')).toMatch(
-      /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Decisions trust-statement: [^.]*Retirement Switched off \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
+      /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Decisions trust-statement: [^.]*Retirement Disabled \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
     );
     await fixture.retire(4, 3, '--skip-wait');
     await fixture.sign();
@@ -114,7 +114,7 @@ soakTest(
     expect(page).toContain('ledger-0001 aes-256 · wave pilot replaced, old key destroyed');
     expect(page.match(/Destroyed \(step 3 of 3\)/g)).toHaveLength(4);
 
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
     const csv = readFile(fixture, 'evidence/keys.csv').toString();
     expect(csv).toBe((await fixture.keyferry('report', '--all', '--format', 'csv')).stdout);
     const [heading = [], ...rows] = csv
@@ -177,7 +177,7 @@ describe('the page of an owner', () => {
   soakTest('says what a key has lost, also after people have accepted that and the old key is destroyed', async () => {
     const fixture = await withKeyPairs([{ label: 'mail', type: 'rsa', uses: ['sign', 'decrypt'] }]);
     fixture.write('keys.csv', 'label,owner,kms-usage\nmail,Mail,SIGN_VERIFY\n');
-    const lines = 'keys: keys.csv\nescrow: spare\ninputs: { elsewhere: "no other data, says Anna"';
+    const lines = 'keys: keys.csv\nescrow: spare\ninputs: { elsewhere: "no other data, says Operations"';
     const expectLoss = async (): Promise<void> => {
       for (const filter of [['--owner', 'Mail'], ['--all']])
         expect(await pageOf(fixture, ...filter)).toMatch(/yes, but it has lost: decrypt/);
@@ -204,7 +204,7 @@ soakTest(
       [{ label: 'seal', type: 'rsa', uses: ['sign', 'decrypt'] }],
       simulated('target', 'pkcs11'),
     );
-    const inputs = 'wrapping_bits: 2048, elsewhere: "no other data, says Anna", allow_lost: decrypt';
+    const inputs = 'wrapping_bits: 2048, elsewhere: "no other data, says Operations", allow_lost: decrypt';
     fixture.describe(`inputs: { ${inputs} }`);
     await fixture.migrate(0);
     expect(await pageOf(fixture, '--all')).toContain('seal yes Old');
@@ -341,15 +341,15 @@ soakTest(
     for (const prefix of ['pay-', 'web-', 'junk-']) await fixture.fill(prefix, 1);
     fixture.write('keys.csv', 'label,owner\npay-0001,Payments\njunk-0001,Payments\nweb-0001,Web\n');
     const destroy = '{ keys: [junk-0001], disposition: destroy, decided-by: Security, decision-reason: a test key }';
-    const entries = [destroy, '{ owner: Web, elsewhere: "only sessions, says Bert" }'];
+    const entries = [destroy, '{ owner: Web, elsewhere: "only sessions, says Treasury" }'];
     const start = 'keys: keys.csv\ninputs: { wrapping_bits: 2048 }\ndecisions:';
     fixture.describe(`${start} [${entries.join(', ')}]`);
     await fixture.migrate(4);
     const asking = await outputOf(fixture, 'overview', '--owner', 'Payments');
     expect(asking).toContain('junk-0001');
-    expect(asking).not.toMatch(/Web|says Bert/);
+    expect(asking).not.toMatch(/Web|says Treasury/);
 
-    entries.push('{ owner: Payments, elsewhere: "nothing, unlike web-0001, says Anna" }');
+    entries.push('{ owner: Payments, elsewhere: "nothing, unlike web-0001, says Operations" }');
     fixture.describe(`${start}\n${entries.map((entry) => `  - ${entry}\n`).join('')}`);
     await fixture.migrate(0);
     const decided = 'destroy, decided by Security: a test key';
@@ -357,14 +357,14 @@ soakTest(
       new RegExp(`Decision in \\S*migration.yaml:\\d+: ${decided}`),
     );
     expect(await fixture.json(0, 'check', '--explain', 'pay-0001', '--owner', 'Payments')).toMatchObject({
-      explained: [{ decisions: [{ kind: 'elsewhere', value: 'nothing, unlike …, says Anna' }] }],
+      explained: [{ decisions: [{ kind: 'elsewhere', value: 'nothing, unlike …, says Operations' }] }],
     });
     const expectDecisions = async (): Promise<void> => {
       const page = await pageOf(fixture, '--owner', 'Payments');
       expect(page).toMatch(
         new RegExp(`junk-0001 aes-256 .* Old \\S+ Decisions ${decided} elsewhere: nothing, unlike …`),
       );
-      expect(page).not.toMatch(/web-0001|says Bert|failed or missing/);
+      expect(page).not.toMatch(/web-0001|says Treasury|failed or missing/);
     };
     await expectDecisions();
 
@@ -376,12 +376,12 @@ soakTest(
     fixture.describe('keys: keys.csv');
     await expectDecisions();
     expect(await outputOf(fixture, 'report', '--owner', 'Payments', '--json')).not.toContain('web-0001');
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
     const evidence = textOf(readFile(fixture, 'evidence/report.html').toString());
     expect(evidence).toContain('2 of 3 keys are on the target, and 3 old keys are destroyed.');
     expect(evidence).toContain('The destruction of 1 key without a copy was decided by Security.');
     expect(evidence).toContain(
-      `${decided} 1 junk-0001 elsewhere: nothing, unlike web-0001, says Anna 2 junk-0001, pay-0001`,
+      `${decided} 1 junk-0001 elsewhere: nothing, unlike web-0001, says Operations 2 junk-0001, pay-0001`,
     );
     expect(evidence).toContain(`1 key: destroyed (${decided})`);
     expect(readFile(fixture, 'evidence/keys.csv').toString()).toMatch(new RegExp(`junk-0001,.*,Payments,"${decided};`));

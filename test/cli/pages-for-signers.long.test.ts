@@ -20,7 +20,7 @@ soakTest('the plan and the evidence of a signed migration with waves and a repla
   await fixture.fill('pay-', 2);
   await fixture.fill('data-', 1, { isExportable: false });
   fixture.write('keys.csv', 'label,wave,Owner\npay-0001,pilot,<R&D>\npay-0002,rest,Cards\ndata-0001,REST,Archive\n');
-  const inputs = 'inputs: { wrapping_bits: 2048, extractable: true, elsewhere: "nothing, says Anna Berg" }';
+  const inputs = 'inputs: { wrapping_bits: 2048, extractable: true, elsewhere: "nothing, says Security office" }';
   fixture.describe(`keys: keys.csv\napproval: { quorum: 2 }\n${inputs}`);
   const { digest } = await fixture.migrate(0, '--out', 'all.plan');
 
@@ -36,12 +36,12 @@ soakTest('the plan and the evidence of a signed migration with waves and a repla
 
   await fixture.sign('all.plan');
   const { runs } = await fixture.migrate(0, 'all.plan');
-  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
   const evidence = textOf(readFileSync(join(fixture.dir, 'evidence', 'report.html'), 'utf8'));
   const [answers = ''] = evidence.split('What needs attention');
   expect(answers).toContain('source can go in this rehearsal. This says nothing about real devices.');
-  expect(answers).toContain(`${digest} Signed by anna, bert. 2 runs followed this plan.`);
-  expect(answers).toContain('anna, bert, with 2 signatures in total');
+  expect(answers).toContain(`${digest} Signed by admin1, admin2. 2 runs followed this plan.`);
+  expect(answers).toContain('admin1, admin2, with 2 signatures in total');
   expect(answers).toContain('No recorded run has a step that is marked as exposing plaintext.');
   expect(answers).toMatch(/2 exportable copies on target .*: pay-0001, pay-0002\. .*1 exportable successor on target/);
   expect(evidence).toMatch(/Wave Moved Replaced Owners pilot 1 0 &lt;R&amp;D&gt; rest 1 1 Archive, Cards/);
@@ -52,7 +52,7 @@ soakTest('the plan and the evidence of a signed migration with waves and a repla
   expect(ofRun).toContain(`Digest of the migration’s plan ${digest}`);
   expect(evidence + ofRun).not.toMatch(/prepare_\d/);
 
-  const verify = ['evidence', 'verify', 'evidence', '--key', 'anna.pem'];
+  const verify = ['evidence', 'verify', 'evidence', '--key', 'admin1.pem'];
   expect((await fixture.keyferry(...verify)).stdout).toContain('with 2 valid approvals');
   expect(await fixture.json(0, ...verify)).toMatchObject({ approvals: 4 });
 

@@ -41,7 +41,7 @@ test('every command about runs finds them, and no second state directory arises'
   await exitsWith(0, 'plan', 'job/migration.yaml');
   await exitsWith(0, 'plan', 'to-hsm', ...job);
   await exitsWith(0, 'check', 'source', 'target', ...job);
-  await exitsWith(0, 'evidence', '--all', '--key', 'job/anna.key', '--out', 'evidence', ...job);
+  await exitsWith(0, 'evidence', '--all', '--key', 'job/admin1.key', '--out', 'evidence', ...job);
   await commandsIn(join(dir, 'job')).exitsWith(0, 'check');
   await exitsWith(0, 'rollback', run, '--yes', ...job);
   expect((await commandsIn(join(dir, 'job')).json(0, 'status', run)).state).toBe('rolled-back');
@@ -75,7 +75,9 @@ soakTest('approvers sign, and resume finds the unfinished run, although another 
   const { dir, migrate, exitsWith, json, runOf } = await parentOf('one', 'two');
   const one = named('one');
   await migrate('one');
-  writeFileSync(join(dir, 'one/migration.yaml'), 'inputs: { elsewhere: "no data, says Anna Berg" }\n', { flag: 'a' });
+  writeFileSync(join(dir, 'one/migration.yaml'), 'inputs: { elsewhere: "no data, says Security office" }\n', {
+    flag: 'a',
+  });
   for (const step of ['1', '2']) await exitsWith(0, 'retire', '-y', '--step', step, ...one);
   const { stdout } = await exitsWith(4, 'retire', '-y', '--step', '3', '--skip-wait', ...one);
   expect(stdout).toMatch(/go on with: keyferry retire --step 3[^\n/]* -m one\/migration.yaml\n/);

@@ -36,7 +36,7 @@ soakTest(
     expect((await fixture.keyferry('resume')).stdout).toMatch(/Next: keyferry migrate\n$/);
     for (const command of ['migrate', 'verify', 'check']) expect((await below(command)).code, command).toBe(0);
     expect((await below('evidence')).stderr).toContain('create one: openssl');
-    renameSync(join(fixture.dir, 'anna.key'), join(fixture.dir, 'operator.pem'));
+    renameSync(join(fixture.dir, 'admin1.key'), join(fixture.dir, 'operator.pem'));
     expect((await below('evidence', '--json')).json).toMatchObject({ run: null, isSigned: true });
     expect((await below('evidence', '--out', '../one', '--json')).json.run).toEqual(expect.any(String));
     expect([existsSync(join(fixture.dir, 'evidence')), readdirSync(join(fixture.dir, 'a/b'))]).toEqual([true, []]);
@@ -56,7 +56,7 @@ test('a plan file is named while it has work, and the rest needs a new plan', as
   await fixture.json(0, 'migrate', '--wave', '1', '--out', 'friday.plan');
   const screen = async (...args: string[]): Promise<string> =>
     (await fixture.keyferry('migrate', 'friday.plan', '--yes', ...args)).stdout;
-  expect(await screen()).toMatch(/bert.txt\n {2}Next: keyferry approve friday.plan\n$/);
+  expect(await screen()).toMatch(/admin2.txt\n {2}Next: keyferry approve friday.plan\n$/);
   expect((await fixture.keyferry('approval-request')).stdout).toContain('Next: keyferry approve friday.plan');
   await fixture.sign('friday.plan');
   for (const [given, due] of [
@@ -80,7 +80,7 @@ soakTest(
     expect(await fixture.json(0, 'overview')).toMatchObject({ next: next.replace('1', '2') });
     await fixture.json(0, 'rollback', String(runs[0]?.run), '--yes');
     expect(await fixture.json(0, 'overview')).toMatchObject({ next });
-    // Another state directory knows no run that has switched off these uses.
+    // Another state directory knows no run that has disabled these uses.
     await fixture.retire(0, 1, '-m', 'job.yaml');
     rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
     expect((await fixture.keyferry('check', '-m', 'job.yaml')).stdout).toContain('Next: keyferry retire --step 2');
@@ -102,7 +102,10 @@ test('a rehearsal has the lists and sample files, and no path leads back to the 
     'lists/keys.xlsx',
     fixture.workbook([['label', 'new-label'], ['fixed-0001', 'archive'], ['old-0001'], ['config']]),
   );
-  fixture.write('lists/leave.csv', 'label,by,reason\nstays-0001,Anna Berg,the test system was shut down in May\n');
+  fixture.write(
+    'lists/leave.csv',
+    'label,by,reason\nstays-0001,Security office,the test system was shut down in May\n',
+  );
   const rows = [
     `${join(fixture.dir, 'secret.bin')},fixed-0001,aes-gcm,${'0a'.repeat(12)},beef,${'ab'.repeat(32)}`,
     `"../../a, b/secret.bin",fixed-0001,aes-cbc,${'0b'.repeat(16)},,${'cd'.repeat(32)}`,

@@ -49,7 +49,7 @@ test('another file with the name of the public key blocks the pair, and stays as
   const fixture = new MigrationFixture();
   await fixture.fill('web-', 1, HELD);
   mkdirSync(join(fixture.dir, 'requests'));
-  const other = readFileSync(join(fixture.dir, 'anna.pem'), 'utf8');
+  const other = readFileSync(join(fixture.dir, 'admin1.pem'), 'utf8');
   fixture.write('requests/web-0001.pub.pem', other);
   expect((await fixture.keyferry('migrate', '--yes')).stdout).toContain('is not the public key of this key');
   expect(await fixture.labels('target')).toEqual([]);

@@ -43,7 +43,7 @@ test('check writes the open objects as a list for leave, which counts only with 
   const written = read(fixture, 'open.csv');
   expect(written.split('\r\n')).toHaveLength(5);
   await fixture.json(2, 'check', '--leave', 'open.csv');
-  fixture.write('open.csv', written.replaceAll(/,,,(?=aes|data)/g, ',Anna Berg,not in use,'));
+  fixture.write('open.csv', written.replaceAll(/,,,(?=aes|data)/g, ',Security office,not in use,'));
   await fixture.json(2, 'check', '--write-leave', 'open.csv');
   expect(await fixture.json(0, 'check', '--leave', 'open.csv')).toMatchObject({ counts: { 'left-behind': 3 } });
 });

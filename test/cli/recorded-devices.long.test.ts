@@ -56,7 +56,7 @@ soakTest('triple-DES keys that cannot move get AES successors', async () => {
     code: 3,
     stdout: expect.stringMatching(/type.{1,3}aes-256/),
   });
-  fixture.describe('inputs: { type: aes-256, elsewhere: "nothing else, says Anna" }');
+  fixture.describe('inputs: { type: aes-256, elsewhere: "nothing else, says Operations" }');
   await fixture.migrate(0);
   expect(await fixture.labels('target', 'key.type == "aes"')).toEqual(['fixed-0001', 'two-key']);
   expect(await fixture.labels('target', 'key.type == "des3"')).toEqual(['moving-0001']);
@@ -67,6 +67,6 @@ soakTest('an extractable triple-DES key with a successor blocks no later migrate
   await fixture.fill('old-', 1, { type: 'des3' });
   const inputs = ['prefix=old-', 'type=aes-256', 'also_extractable=true'].flatMap((input) => ['-i', input]);
   expect(await fixture.keyferry('run', 'replace-keys', '--yes', ...inputs)).toMatchObject({ code: 0 });
-  fixture.describe('inputs: { elsewhere: "nothing else, says Anna" }');
+  fixture.describe('inputs: { elsewhere: "nothing else, says Operations" }');
   await fixture.migrate(0);
 });

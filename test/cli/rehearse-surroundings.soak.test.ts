@@ -102,7 +102,7 @@ test('the users of a cluster keep their keys, and officers approve with practice
     '-i',
     `${name}_key=${join(rehearsal, `state/owner/quorum-keys/${name}.pem`)}`,
   ]);
-  const create = ['run', 'quorum-create-user', '--yes', '--device', 'cluster=owner', '-i', 'username=alice'];
+  const create = ['run', 'quorum-create-user', '--yes', '--device', 'cluster=owner', '-i', 'username=auditor'];
   const password = ['-i', 'password=file:password'];
   const terminal = { login: 'simulated-password', typed: 'correct-horse' };
   const officer = new OfficerAtTerminal(join(rehearsal, 'state/owner'), terminal);

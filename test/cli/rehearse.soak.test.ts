@@ -61,16 +61,16 @@ test('leaves no folder if a device cannot be opened', async () => {
 
 soakTest('keeps unusual labels and the approvers', async () => {
   const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  writeFileSync(join(fixture.dir, 'alice.pem'), publicKey.export({ type: 'spki', format: 'pem' }));
+  writeFileSync(join(fixture.dir, 'auditor.pem'), publicKey.export({ type: 'spki', format: 'pem' }));
   const text = [
     'devices: { "1.5": { adapter: pkcs11, driver: simulated, token: "Z\\u00ad\\u00fcrich: \\"1\\"" } }',
-    'approvers: { alice: { public-key: alice.pem } }',
+    'approvers: { auditor: { public-key: auditor.pem } }',
   ].join('\n');
   writeFileSync(join(fixture.dir, 'unusual.yaml'), text, { mode: 0o600 });
   expect(await keyferry('rehearse', 'unusual', '-d', 'unusual.yaml')).toMatchObject({ code: 0, stderr: '' });
   const file = await readDevicesFile(join(fixture.dir, 'unusual/devices.yaml'));
   expect(file.devices['1.5']?.values.token).toBe('Z\u00adürich: "1"');
-  expect(Object.keys(file.approvers)).toEqual(['alice']);
+  expect(Object.keys(file.approvers)).toEqual(['auditor']);
 });
 
 test('names the devices that cannot be simulated with their keys', async () => {

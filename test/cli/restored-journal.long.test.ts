@@ -6,7 +6,7 @@ import { startCli } from '../support/cli/built-cli.ts';
 import { MigrationFixture, preparedOnce, simulated } from '../support/migration/migration-fixture.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
-const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "nothing else, says Anna" }';
+const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "nothing else, says Operations" }';
 const EDITED = INPUTS.replace(' }', ', allow_lost: end-date }');
 
 /** The first call of an action is usually that of the canary. */

@@ -7,7 +7,7 @@ import type { OpenWorkDocument } from '../../src/operations/report/documents.ts'
 import { MigrationFixture, simulated, trusting, work } from '../support/migration/migration-fixture.ts';
 import { makeSoftHsmToken, SOFTHSM_MODULE } from '../support/modules/softhsm.ts';
 
-const STATED = 'elsewhere: "nothing is encrypted under these keys, says Anna"';
+const STATED = 'elsewhere: "nothing is encrypted under these keys, says Operations"';
 const NEW_KEY = '-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes';
 
 function openssl({ dir }: MigrationFixture, args: string): string {

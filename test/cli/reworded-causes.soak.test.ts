@@ -84,7 +84,7 @@ async function lunaToCloudHsm(commandLine: CommandLine): Promise<Job> {
   fixture.write('certificates/letter.txt', 'Here are your certificates.');
   await job.type('migrate --cut-over');
 
-  job.add(`  elsewhere: "nothing else, says Anna"\n${trusting('sign-0001')}`);
+  job.add(`  elsewhere: "nothing else, says Operations"\n${trusting('sign-0001')}`);
   await job.type('migrate');
   await job.destroyOldKeys();
   return job;
@@ -100,7 +100,9 @@ async function yubiHsmToKms(commandLine: CommandLine): Promise<Job> {
 
   job.add('escrow: spare\ninputs:\n  without_csr: true');
   await job.type('migrate');
-  job.add(`  elsewhere: "nothing else, says Anna"\n  unused: "all are stopped, says Anna"\n${trusting('sign-0001')}`);
+  job.add(
+    `  elsewhere: "nothing else, says Operations"\n  unused: "all are stopped, says Operations"\n${trusting('sign-0001')}`,
+  );
   await job.type('migrate');
   await job.type('migrate --cut-over');
   await job.destroyOldKeys();

@@ -53,7 +53,7 @@ async function rotated(): Promise<DekFixture> {
   await fixture.fill('kek-', 1, { isExportable: false });
   addDataKey(fixture, 'a.dek');
   fixture.describe(
-    'deks: deks.csv\ninputs: { elsewhere: "none, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }',
+    'deks: deks.csv\ninputs: { elsewhere: "none, says Security office", allow_lost: "sign,verify,wrap,unwrap" }',
   );
   await fixture.migrate(0, ...ALL);
   await vault(`keys/${KEK}/rotate`);
@@ -128,8 +128,10 @@ test('an adoption does not clear a data key that was trimmed away', async () => 
 soakTest('a later version of a signing key can be adopted', async () => {
   const fixture = await intoVault();
   await fixture.fill('kek-', 1, { isExportable: false, type: 'ec-p256' });
-  const trust = `trust: [{ keys: [${KEK}], statement: "all verifiers have the new key, says Anna Berg" }]`;
-  fixture.describe(`${trust}\ninputs: { subject: CN=signer, elsewhere: "none, says Anna Berg", allow_lost: derive }`);
+  const trust = `trust: [{ keys: [${KEK}], statement: "all verifiers have the new key, says Security office" }]`;
+  fixture.describe(
+    `${trust}\ninputs: { subject: CN=signer, elsewhere: "none, says Security office", allow_lost: derive }`,
+  );
   await fixture.migrate(4);
   await vault(`keys/${KEK}/rotate`);
   for (const step of [raiseMinimum, trim]) await step(fixture);

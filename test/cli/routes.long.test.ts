@@ -112,7 +112,7 @@ soakTest.each(everyNth(12, PAIRS, 2))(
   'all screens give each object one route from %s to %s',
   async (source, target) => {
     const fixture = await withAllKinds(source, target);
-    const answers = 'subject: "CN={label}", without_certificates: true, elsewhere: "nothing, says Anna"';
+    const answers = 'subject: "CN={label}", without_certificates: true, elsewhere: "nothing, says Operations"';
     fixture.describe(`inputs: { ${answers} }`);
     const before = await agreedRoutes(fixture);
     const { openWork = [] } = (await fixture.keyferry('migrate', '--dry-run', '--json'))
@@ -126,7 +126,7 @@ soakTest.each(everyNth(12, PAIRS, 2))(
   },
 );
 
-const STATEMENTS = 'elsewhere: "nothing, says Anna", subject: "CN={label}", without_certificates: true';
+const STATEMENTS = 'elsewhere: "nothing, says Operations", subject: "CN={label}", without_certificates: true';
 
 soakTest('the offered successor lets the old device go, and needs no escrow copy', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'kms'));
@@ -164,7 +164,7 @@ test('a signing key of a kind that gets no successor needs a decision, and no su
 soakTest('a block ends when the check needs none of the blocked keys', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'kms'));
   await fixture.fill('short-', 1, { type: 'aes-128' });
-  fixture.write('leave.csv', 'label,by,reason\nshort-0001,Anna,nobody uses it\n');
+  fixture.write('leave.csv', 'label,by,reason\nshort-0001,Operations,nobody uses it\n');
   await fixture.json(0, 'check', '--leave', 'leave.csv');
   const { state, check, next } = await fixture.migrate(0);
   expect([state, check?.canGo, next]).toEqual(['done', true, expect.stringContaining('keyferry evidence')]);
@@ -186,8 +186,8 @@ test('a saved plan has no cut-over for the file of a left key, which keeps the o
   await fixture.fill('free-', 1);
   await fixture.fill('fixed-', 1, { isExportable: false });
   await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', '1');
-  fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Anna,nobody needs its data\n');
-  fixture.describe('data: data/files.csv\nleave: leave.csv\ninputs: { elsewhere: "nothing, says Anna" }');
+  fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Operations,nobody needs its data\n');
+  fixture.describe('data: data/files.csv\nleave: leave.csv\ninputs: { elsewhere: "nothing, says Operations" }');
   const { stdout } = await fixture.keyferry('migrate', '--out', 'saved.plan');
   expect(stdout).toContain('its key stays behind');
   expect(stdout).not.toMatch(/\b0 (re-encrypted )?files/);
@@ -205,8 +205,8 @@ soakTest.each([
   const fixture = new MigrationFixture();
   await fixture.fill('fixed-', count, { isExportable: false });
   await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', `${count}`);
-  fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Anna,nobody needs its data\n');
-  fixture.describe('data: data/files.csv\nleave: leave.csv\ninputs: { elsewhere: "nothing, says Anna" }');
+  fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Operations,nobody needs its data\n');
+  fixture.describe('data: data/files.csv\nleave: leave.csv\ninputs: { elsewhere: "nothing, says Operations" }');
   const { stages } = await fixture.migrate(exitCode, '--allow-plaintext', '--cut-over');
   expect(stages.find(({ stage }) => stage === 'cut-over')).toMatchObject({
     summary: { move: count - 1, block: 0 },

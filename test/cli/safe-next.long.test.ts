@@ -143,7 +143,7 @@ test('a way back by swapped addresses needs a new plan file, and fills the escro
 soakTest('the screens follow a renamed device, and a key that somebody deletes after step 2', async () => {
   const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
   await fixture.fill('app-', 1);
-  const lines = 'without-switch-off: true\ninputs: { wrapping_bits: 2048, unused: "all have moved, says Anna" }';
+  const lines = 'without-switch-off: true\ninputs: { wrapping_bits: 2048, unused: "all have moved, says Operations" }';
   fixture.describe(lines);
   await fixture.migrate(0);
   const before = `${fixture.dir}/source-before`;
@@ -172,7 +172,7 @@ soakTest('operator, approvers and auditors read of an unanswered CSR, and a stat
   const fixture = new MigrationFixture();
   await fixture.fill('data-', 1, { isExportable: false });
   await putPair(fixture, 'web', newPair());
-  fixture.describe(`inputs: { subject: CN=web, elsewhere: "nothing, says Anna" }\n${trusting('web')}`);
+  fixture.describe(`inputs: { subject: CN=web, elsewhere: "nothing, says Operations" }\n${trusting('web')}`);
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
   const stated = Date.now();
@@ -189,12 +189,12 @@ soakTest('operator, approvers and auditors read of an unanswered CSR, and a stat
     expect((await fixture.retire(0, 3)).check?.sentence).toContain(
       'only public keys or certificates of destroyed keys',
     );
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
     const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8').replaceAll(/<[^>]*>/g, ' ');
     const timeAfter = (words: string): number =>
       Date.parse(new RegExp(`${words}\\s+([\\d: -]+UTC)`).exec(page)?.[1] ?? '');
     expect(page).toContain(UNANSWERED);
-    expect(timeAfter('nothing, says Anna')).toBeLessThanOrEqual(stated);
+    expect(timeAfter('nothing, says Operations')).toBeLessThanOrEqual(stated);
     expect(timeAfter('UTC to')).toBeGreaterThanOrEqual(signed);
   });
 });
@@ -230,7 +230,7 @@ test.each(
 )('a fast clock during %s hides no later run', async (_name, moveDay, stepDay) => {
   const fixture = new MigrationFixture();
   await fixture.fill('app-', 1);
-  fixture.describe('inputs: { elsewhere: "nothing, says Anna" }');
+  fixture.describe('inputs: { elsewhere: "nothing, says Operations" }');
   await atDay(moveDay, () => fixture.migrate(0));
   await fixture.retire(0, 1);
   if (stepDay > 0) {

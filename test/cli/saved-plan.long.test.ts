@@ -20,9 +20,9 @@ import {
 import { atDay, filesUnder } from '../support/playbooks/playbook-fixture.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
-const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "no other data, says Anna Berg" }';
+const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "no other data, says Security office" }';
 const QUORUM = 'approval: { quorum: 2 }';
-const LIST = 'label,new-label,wave,owner\npay-0001,ledger,pilot,Anna Berg\npay-0002,,pilot,\npay-0003,,later,\n';
+const LIST = 'label,new-label,wave,owner\npay-0001,ledger,pilot,Security office\npay-0002,,pilot,\npay-0003,,later,\n';
 
 const read = (fixture: MigrationFixture, name: string): string => readFileSync(join(fixture.dir, name), 'utf8');
 const save = (fixture: MigrationFixture, name: string, ...args: string[]) =>
@@ -80,8 +80,8 @@ describe('a plan that two people have signed', () => {
     expect(await fixture.labels('target')).toEqual(['data-0001', 'pay-0001', 'pay-0002', 'web-0001']);
     expect(await fixture.json(4, ...run)).toMatchObject({ runs: [], digest });
 
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
-    const checked = await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'anna.pem');
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
+    const checked = await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'admin1.pem');
     expect([checked.runs, checked.approvals]).toEqual([Array(5).fill(expect.any(String)), 10]);
 
     fixture.certify();
@@ -154,7 +154,7 @@ describe('a plan that two people have signed', () => {
       ['', 'next year', 'a typo'],
       ['', 'pilot', 'pay-0002'],
     ];
-    fixture.write('keys.csv', fixture.workbook([...rows, ['Anna Berg', 'pilot', 'pay-0001', 'ledger']]));
+    fixture.write('keys.csv', fixture.workbook([...rows, ['Security office', 'pilot', 'pay-0001', 'ledger']]));
     expect(work(await fixture.migrate(0, 'friday.plan'))).toEqual({ move: 2 });
   });
 });
@@ -163,10 +163,10 @@ describe('the signatures of a plan', () => {
   test('are of no use for another plan, for a run, or twice', async () => {
     const fixture = await aSignedPilot();
     const [folder = ''] = readdirSync(fixture.dir).filter((name) => name.startsWith('signing-'));
-    const [signature = ''] = readdirSync(join(fixture.dir, folder)).filter((name) => name.endsWith('anna.txt.sig'));
+    const [signature = ''] = readdirSync(join(fixture.dir, folder)).filter((name) => name.endsWith('admin1.txt.sig'));
     const hand = (to: string) =>
-      refusal(fixture, 2, 'approve', to, '--as', 'anna', '--signature', `${folder}/${signature}`);
-    expect((await hand('friday.plan')).message).toContain('anna has already signed');
+      refusal(fixture, 2, 'approve', to, '--as', 'admin1', '--signature', `${folder}/${signature}`);
+    expect((await hand('friday.plan')).message).toContain('admin1 has already signed');
     await save(fixture, 'other.plan', '--wave', 'pilot');
     await fixture.json(0, 'approval-request', 'other.plan');
     expect((await hand('other.plan')).message).toContain('it matches no request');
@@ -193,8 +193,8 @@ describe('the signatures of a plan', () => {
     const late = await atDay(8, () => fixture.keyferry('migrate', 'friday.plan', '--yes'));
     expect([late.code, late.stdout]).toEqual([4, expect.stringContaining('expired')]);
     const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-    fixture.write('bert.pem', publicKey.export({ format: 'pem', type: 'spki' }));
-    expect((await fixture.migrate(4, 'friday.plan')).waitingFor[0]?.text).toContain('anna has signed');
+    fixture.write('admin2.pem', publicKey.export({ format: 'pem', type: 'spki' }));
+    expect((await fixture.migrate(4, 'friday.plan')).waitingFor[0]?.text).toContain('admin1 has signed');
   });
 
   test('do not count for an approval that the playbook asks for itself', async () => {
@@ -235,7 +235,7 @@ describe('the plan file', () => {
 
   test('has a page with one row for each object, which says first what cannot be undone', async () => {
     const fixture = await withEveryStage();
-    fixture.write('keys.csv', 'label,new-label,owner\npay-0001,<b>ledger,Anna Berg\ndata-0001,,\nweb-0001,,\n');
+    fixture.write('keys.csv', 'label,new-label,owner\npay-0001,<b>ledger,Security office\ndata-0001,,\nweb-0001,,\n');
     fixture.write('migration.yaml', `${read(fixture, 'migration.yaml')}keys: keys.csv\n`);
     await fixture.json(0, 'plan', '--out', 'friday.plan');
     rmSync(join(fixture.dir, 'simulated'), { recursive: true });
@@ -248,7 +248,7 @@ describe('the plan file', () => {
     const { rows } = JSON.parse(/type="application\/json">(.*?)<\/script>/s.exec(page)?.[1] ?? '');
     expect(rows.map((row: string[]) => row.filter(Boolean).join(' | '))).toEqual([
       expect.stringMatching(/^data-0001 .* gets a successor \| it cannot leave source.* \| data-0001.bin$/),
-      'pay-0001 | <b>ledger | aes-256 | Anna Berg | copied to target | pay-0001.bin',
+      'pay-0001 | <b>ledger | aes-256 | Security office | copied to target | pay-0001.bin',
       'pay-0002 | aes-256 | stays behind | the list of keys does not name it',
       expect.stringMatching(/^web-0001 .* private \| gets a successor and a CSR/),
     ]);
@@ -300,7 +300,7 @@ soakTest('a program saves a plan, hands in its signatures, runs it and writes th
     return states;
   };
   const { digest } = await session.migrate(file, { wave: 'pilot', out: plan });
-  await expect(session.approve(plan, 'anna', randomBytes(70))).rejects.toMatchObject({ code: 'approval-refused' });
+  await expect(session.approve(plan, 'admin1', randomBytes(70))).rejects.toMatchObject({ code: 'approval-refused' });
   expect(await signAll(plan)).toEqual(['waiting', 'approved']);
   expect(await session.migrate(file, { plan, expectDigest: digest })).toMatchObject({ state: 'done' });
 
@@ -309,9 +309,11 @@ soakTest('a program saves a plan, hands in its signatures, runs it and writes th
   expect([waiting, others]).toEqual([expect.objectContaining({ state: 'waiting', migration: 'leave' }), []]);
   expect(await signAll(waiting?.run ?? '')).toEqual(['waiting', 'approved']);
   await session.migrate(file, { wave: 'later' });
-  const written = await session.evidence({ out: at('evidence'), key: read(fixture, 'anna.key') });
+  const written = await session.evidence({ out: at('evidence'), key: read(fixture, 'admin1.key') });
   expect(written).toMatchObject({ isSigned: true });
-  expect(await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'anna.pem')).toMatchObject({ approvals: 4 });
+  expect(await fixture.json(0, 'evidence', 'verify', 'evidence', '--key', 'admin1.pem')).toMatchObject({
+    approvals: 4,
+  });
 });
 
 test.each(

@@ -9,7 +9,7 @@ import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { soakTest } from '../support/runner/sizes.ts';
 
-const INPUTS = 'inputs: { wrapping_bits: 2048, after_days: 1, elsewhere: "nothing, says Anna" }';
+const INPUTS = 'inputs: { wrapping_bits: 2048, after_days: 1, elsewhere: "nothing, says Operations" }';
 
 /** The key `mail` is copied. The key `orders` has a successor, and its file is in place. */
 const migrated = preparedOnce(async () => {
@@ -82,7 +82,7 @@ soakTest('a run that is dated in the future is named, and no screen suggests mig
   await fixture.sign();
   await fixture.retire(0, 3, '--skip-wait');
   expect(await fixture.json(0, 'overview')).toMatchObject({ next: expect.stringContaining('evidence --all') });
-  expect(await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence')).toMatchObject({
+  expect(await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence')).toMatchObject({
     warnings: expect.arrayContaining([expect.stringMatching(future)]),
   });
   expect(readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8')).toMatch(future);
@@ -112,7 +112,7 @@ soakTest('the checks of two devices that have had one name are told apart by the
   const serials = ['source', 'another'].map((name) =>
     readFileSync(join(fixture.dir, 'simulated', name, 'serial'), 'utf8').trim(),
   );
-  const evidence = await screenOf(fixture, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  const evidence = await screenOf(fixture, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
   const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8');
   for (const text of [evidence, page, await screenOf(fixture, 'overview')])
     for (const serial of serials)

@@ -50,12 +50,12 @@ test('a plan begins with what cannot be undone, and a terminal shows the routine
   expect(first).toMatch(/5 keys will stop encrypting and signing.*5 keys now only decrypt or verify.*canary:/s);
   expect(first).not.toContain('retired');
   const second = await onTerminal(fixture, 'retire', '--step', '2', '--yes');
-  expect(second).toMatch(/5 {2}only decrypt.*3 keys will be switched off.*2 keys have no use left.*3 switched off/s);
+  expect(second).toMatch(/5 {2}only decrypt.*3 keys will be disabled.*2 keys have no use left.*3 disabled/s);
   const third = ['retire', '--step', '3', '--skip-wait', '--dry-run'];
   expect(await onTerminal(fixture, ...third)).toMatch(
     /Nobody has said what else is encrypted.*decisions:.*elsewhere:/s,
   );
-  expect(await onTerminal(fixture, ...third, '-i', 'elsewhere=no backups, says Anna')).toMatch(
+  expect(await onTerminal(fixture, ...third, '-i', 'elsewhere=no backups, says Operations')).toMatch(
     /^Migration.*\nCannot be undone: THIS DESTROYS/,
   );
 });
@@ -86,8 +86,8 @@ soakTest('the page of a plan has columns for the list', async () => {
     await onTerminal(fixture, 'plan', ...args, '--html', 'plan.html'),
     readFileSync(join(fixture.dir, 'plan.html'), 'utf8'),
   ];
-  fixture.write('keys.csv', 'label,new-label,wave,Owner\npayments-0001,ledger-2027,pilot,Anna Berg\n');
+  fixture.write('keys.csv', 'label,new-label,wave,Owner\npayments-0001,ledger-2027,pilot,Security office\n');
   const [, page] = await shown('to-hsm', '--keys', 'keys.csv', '-i', 'wrapping_bits=2048');
   expect(page).toContain('<th>Label</th><th>New name</th><th>Wave</th><th>Owner</th>');
-  expect(page).toContain('<td>payments-0001</td><td>ledger-2027</td><td>pilot</td><td>Anna Berg</td>');
+  expect(page).toContain('<td>payments-0001</td><td>ledger-2027</td><td>pilot</td><td>Security office</td>');
 });

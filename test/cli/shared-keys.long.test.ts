@@ -18,7 +18,9 @@ async function sharedKeys(newUsers: string): Promise<MigrationFixture> {
   const sharing = ['-i', 'user=app', '-i', 'prefix=shared-', '--device', 'cluster=source', '--home', 'setup'];
   await fixture.json(0, 'run', 'share-keys', '--yes', ...sharing);
   await fixture.json(0, 'run', 'replace-keys', '--yes', '-i', 'prefix=shared-');
-  fixture.describe(`${leavingUsers('app')}\ninputs: { wrapping_bits: 2048, elsewhere: "no data, says Anna Berg" }`);
+  fixture.describe(
+    `${leavingUsers('app')}\ninputs: { wrapping_bits: 2048, elsewhere: "no data, says Security office" }`,
+  );
   return fixture;
 }
 
@@ -62,7 +64,7 @@ soakTest('after plan files, each of two migrations names only the unseen keys of
   fixture.describe('inputs: { wrapping_bits: 2048 }');
   const second = addSecondMigration(
     fixture,
-    `${leavingUsers('app')}\ninputs: { elsewhere: "no data, says Anna Berg" }`,
+    `${leavingUsers('app')}\ninputs: { elsewhere: "no data, says Security office" }`,
   );
   await fixture.migrate(0, '--out', 'first.plan');
   await fixture.migrate(0, 'first.plan');

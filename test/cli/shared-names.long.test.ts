@@ -152,7 +152,7 @@ test.each(everyNth(4, ['pkcs11', 'yubihsm', 'vault', 'kms']))(
 test.each(
   everyNth(2, [
     ['proves its material', []],
-    ['is switched off', [1, 2]],
+    ['is disabled', [1, 2]],
   ]),
 )('the second name moves after the first key is renamed, if that key %s', async (_state, steps) => {
   const fixture = await withSecondName('pkcs11');
@@ -204,9 +204,9 @@ soakTest(
       /^exit 0.*a copy of its own/,
     );
     for (const step of [1, 2]) await fixture.retire(0, step, '--wave', '1');
-    await fixture.retire(4, 3, '--wave', '1', '--skip-wait', '-i', 'elsewhere=none, says Anna');
+    await fixture.retire(4, 3, '--wave', '1', '--skip-wait', '-i', 'elsewhere=none, says Operations');
     await fixture.sign();
-    await fixture.retire(0, 3, '--wave', '1', '-i', 'elsewhere=none, says Anna');
+    await fixture.retire(0, 3, '--wave', '1', '-i', 'elsewhere=none, says Operations');
     await fixture.migrate(0);
     expect(await fixture.labels('target')).toEqual(['billing', 'shop']);
   },
@@ -216,10 +216,10 @@ test('step 3 keeps a second name whose copy is deleted while it waits, also afte
   const fixture = await withSecondName('pkcs11');
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);
-  await fixture.retire(4, 3, '--skip-wait', '-i', 'elsewhere=none, says Anna');
+  await fixture.retire(4, 3, '--skip-wait', '-i', 'elsewhere=none, says Operations');
   await fixture.sign();
   await deleteFromHsm(stateOf(fixture, 'target'), 'shop');
-  await fixture.keyferry('retire', '--step', '3', '--yes', '-i', 'elsewhere=none, says Anna');
+  await fixture.keyferry('retire', '--step', '3', '--yes', '-i', 'elsewhere=none, says Operations');
   expect(await fixture.labels('source', 'key.class == "private"')).toEqual(['shop']);
 });
 

@@ -56,7 +56,7 @@ test('the plan of a migration runs only with its state directory, and its eviden
   expect(refusal).toMatchObject({ error: { code: 'plan-outdated', hint: expect.stringContaining('--home') } });
   await fixture.json(0, ...run, '--home', '.keyferry');
 
-  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'public/evidence');
+  await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'public/evidence');
   const files = readdirSync(join(fixture.dir, 'public'), { recursive: true, encoding: 'utf8' });
   const evidence = files
     .filter((name) => /\.(json|csv|html)$/.test(name))

@@ -8,7 +8,11 @@ import { template } from '../support/pkcs11/cryptoki-templates.ts';
 
 test.each([
   ['alone', [], ['data-0001']],
-  ['beside a key with its own statement', ['decisions: [{ keys: [data-0001], elsewhere: "nothing, says Anna" }]'], []],
+  [
+    'beside a key with its own statement',
+    ['decisions: [{ keys: [data-0001], elsewhere: "nothing, says Operations" }]'],
+    [],
+  ],
 ])('an EC key with uses that mean nothing is destroyed without a statement, %s', async (_, lines, staying) => {
   const fixture = new MigrationFixture();
   await fixture.fill('data-', 1);

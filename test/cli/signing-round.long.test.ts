@@ -31,12 +31,12 @@ class Office extends MigrationFixture {
 
   /** Both approvers sign the texts that the screen names. Returns the screen of the command that it suggests. */
   async signRound(screen: string): Promise<string> {
-    for (const name of ['anna', 'bert']) this.signIn(folderOn(screen), name);
+    for (const name of ['admin1', 'admin2']) this.signIn(folderOn(screen), name);
     return await this.type(0, nextOn(screen));
   }
 
   textOn(screen: string): string {
-    return readFileSync(join(this.dir, folderOn(screen), 'anna.txt'), 'utf8').replaceAll(/\s+/g, ' ');
+    return readFileSync(join(this.dir, folderOn(screen), 'admin1.txt'), 'utf8').replaceAll(/\s+/g, ' ');
   }
 }
 
@@ -56,7 +56,7 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
 
   test('takes three commands, and its text names the wave and what cannot be undone', async () => {
     const { office, screen, folder } = await begin();
-    expect(readdirSync(join(office.dir, folder))).toEqual(['anna.txt', 'bert.txt']);
+    expect(readdirSync(join(office.dir, folder))).toEqual(['admin1.txt', 'admin2.txt']);
     expect(office.textOn(screen)).toMatch(/leave, wave pilot.* 1 (key|of 1) will move/);
     expect(office.textOn(screen)).toContain('Cannot be undone: The copy of 1 key can never be exported again.');
     expect(office.textOn(screen)).not.toMatch(/report-certificates|-i extractable/);
@@ -69,13 +69,13 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
     const { office, folder, approve } = await begin();
     rmSync(join(office.dir, 'to-sign'), { recursive: true });
     expect(folderOn(await office.type(4, approve))).toBe(folder);
-    office.signIn(folder, 'anna');
+    office.signIn(folder, 'admin1');
     for (const _time of [1, 2]) {
       const screen = await office.type(4, approve);
-      expect(screen).toMatch(/1 more approver must sign by .* anna has signed\./);
-      expect(screen).not.toContain('anna.key');
+      expect(screen).toMatch(/1 more approver must sign by .* admin1 has signed\./);
+      expect(screen).not.toContain('admin1.key');
     }
-    office.signIn(folder, 'bert');
+    office.signIn(folder, 'admin2');
     const next = nextOn(await office.type(0, `approve ${folder}`));
     expect(nextOn(await office.type(0, approve))).toBe(next);
     expect(await office.labels('target')).toEqual([]);
@@ -84,38 +84,38 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
 
   test('refuses a wrong signature, keeps the good one, and takes the corrected one', async () => {
     const { office, folder, approve } = await begin();
-    office.signIn(folder, 'bert');
-    const text = readFileSync(join(office.dir, folder, 'anna.txt'), 'utf8');
+    office.signIn(folder, 'admin2');
+    const text = readFileSync(join(office.dir, folder, 'admin1.txt'), 'utf8');
     const mistakes = [
-      () => office.signIn(folder, 'anna', 'bert'),
-      () => office.write(`${folder}/anna.sig`, ''),
-      () => copyFileSync(join(office.dir, folder, 'bert.sig'), join(office.dir, folder, 'anna.sig')),
+      () => office.signIn(folder, 'admin1', 'admin2'),
+      () => office.write(`${folder}/admin1.sig`, ''),
+      () => copyFileSync(join(office.dir, folder, 'admin2.sig'), join(office.dir, folder, 'admin1.sig')),
       () => {
-        office.write(`${folder}/anna.txt`, text.replace('pilot', 'other'));
-        office.signIn(folder, 'anna');
+        office.write(`${folder}/admin1.txt`, text.replace('pilot', 'other'));
+        office.signIn(folder, 'admin1');
       },
     ];
     office.write(`${folder}/carl.sig`, 'x');
     for (const mistake of mistakes) {
       mistake();
       const screen = await office.type(2, approve);
-      expect(screen).toContain(`${folder}/anna.sig: The approval of anna was refused`);
-      expect(screen).toContain('bert has signed.');
+      expect(screen).toContain(`${folder}/admin1.sig: The approval of admin1 was refused`);
+      expect(screen).toContain('admin2 has signed.');
       expect(screen).toContain('carl.sig was not used');
     }
     // The altered text has been replaced by the true one.
-    office.signIn(folder, 'anna');
+    office.signIn(folder, 'admin1');
     await office.type(0, nextOn(await office.type(0, approve)));
   });
 
   test('gets a new folder when its request has expired, and the old signatures do not count there', async () => {
     const { office, folder, approve } = await begin();
-    for (const name of ['anna', 'bert']) office.signIn(folder, name);
+    for (const name of ['admin1', 'admin2']) office.signIn(folder, name);
     setClock(days);
     const screen = await office.type(4, approve);
     expect(screen).toContain('This is a new request');
     expect(folderOn(screen)).not.toBe(folder);
-    copyFileSync(join(office.dir, folder, 'anna.sig'), join(office.dir, folderOn(screen), 'anna.sig'));
+    copyFileSync(join(office.dir, folder, 'admin1.sig'), join(office.dir, folderOn(screen), 'admin1.sig'));
     expect(await office.type(2, approve)).toMatch(/refused: .*expired/);
     await office.type(0, nextOn(await office.signRound(screen)));
   });
@@ -124,11 +124,11 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
     const { office, screen, folder, approve } = await begin();
     const { requests } = await office.json<{ requests: { file: string }[] }>(0, 'approval-request', '--out', 'mail');
     const [{ file = '' } = {}] = requests;
-    signFile(office.dir, { key: 'anna.key', file, signature: `${file}.sig` });
-    expect(await office.type(4, `${approve} --signature mail`)).toContain('anna has signed.');
-    office.signIn(folderOn(screen), 'bert');
-    await office.type(2, `${approve} --as bert`);
-    await office.type(0, nextOn(await office.type(0, `${approve} --as bert --signature ${folder}/bert.sig`)));
+    signFile(office.dir, { key: 'admin1.key', file, signature: `${file}.sig` });
+    expect(await office.type(4, `${approve} --signature mail`)).toContain('admin1 has signed.');
+    office.signIn(folderOn(screen), 'admin2');
+    await office.type(2, `${approve} --as admin2`);
+    await office.type(0, nextOn(await office.type(0, `${approve} --as admin2 --signature ${folder}/admin2.sig`)));
   });
 
   soakTest('keeps its exit code if the folder cannot be written', async () => {
@@ -148,7 +148,7 @@ test('the second wave has its own plan and folder, and takes no signature of the
   expect(next).toBe('migrate --wave 1 --out 1.plan');
   const second = await office.type(0, next);
   expect(await office.type(4, 'approve')).toContain('2 approvers must sign');
-  expect(await office.type(2, `approve ${folderOn(first)}`)).toContain('it matches no request to anna for this plan');
+  expect(await office.type(2, `approve ${folderOn(first)}`)).toContain('it matches no request to admin1 for this plan');
   expect(await office.type(4, 'migrate 1.plan')).toContain(folderOn(second));
   await office.type(0, nextOn(await office.signRound(second)));
   expect(await office.labels('target')).toEqual(['app-0001', 'app-0002', 'app-0003']);
@@ -169,7 +169,15 @@ soakTest('a single playbook writes its texts too', async () => {
   for (const playbook of ['1-stop-encrypting', '2-stop-decrypting'])
     await office.type(0, `run retire-keys-${playbook} -i prefix=app-`);
   setClock(31);
-  const args = ['run', 'retire-keys-3-destroy', '-i', 'prefix=app-', '-i', 'elsewhere=nothing, says Anna', '--yes'];
+  const args = [
+    'run',
+    'retire-keys-3-destroy',
+    '-i',
+    'prefix=app-',
+    '-i',
+    'elsewhere=nothing, says Operations',
+    '--yes',
+  ];
   const { code, stdout, stderr } = await office.keyferry(...args);
   expect([code, stderr.includes('approval-request')]).toEqual([4, false]);
   await office.type(0, nextOn(await office.signRound(stdout)));
@@ -227,7 +235,7 @@ approval: { quorum: 2 }
 inputs: { wrapping_bits: 2048 }
 decisions:
   - { owner: Web, allow-lost: wrap, elsewhere: "no archives, says Web" }
-  - { keys: [tmp-0001, tmp-0002], disposition: destroy, decided-by: Security, decision-reason: tests, elsewhere: "no data, says Anna" }`);
+  - { keys: [tmp-0001, tmp-0002], disposition: destroy, decided-by: Security, decision-reason: tests, elsewhere: "no data, says Operations" }`);
   const plan = await office.type(0, 'migrate --wave 1 --out 1.plan');
   expect(office.textOn(plan)).toContain('- For 2 keys ("app-0001", "app-0002"): allow-lost: wrap -');
   expect(office.textOn(plan)).toContain('- For 1 key ("tmp-0001"): destroy, decided by Security: tests -');

@@ -29,7 +29,7 @@ test.each(['1-stop-encrypting', '2-stop-decrypting', '3-destroy'])(
 test.each([
   ['  ', 2],
   ['', 0],
-  ['nothing, says Anna', 0],
+  ['nothing, says Operations', 0],
 ])('a plan with elsewhere=%j ends with %i', async (text, code) => {
   expect((await cli('plan', 'retire-keys-1-stop-encrypting', '-i', `elsewhere=${text}`, ...ROLES)).code).toBe(code);
 });

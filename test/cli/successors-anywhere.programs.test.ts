@@ -7,7 +7,7 @@ import { STORES } from '../sequences/stores.ts';
 import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration/migration-fixture.ts';
 
 const HELD = { isExportable: false };
-const STATED = 'subject: "CN={label}", elsewhere: "nothing, says Anna"';
+const STATED = 'subject: "CN={label}", elsewhere: "nothing, says Operations"';
 
 const between = (source: string, target: string): MigrationFixture =>
   new MigrationFixture(simulated('source', source) + simulated('target', target));

@@ -46,13 +46,16 @@ soakTest('the list names the objects that no key takes along, and works as it is
   expect(stdout + stderr).not.toMatch(/keys\.csv:/);
 });
 
-test.each(['yes', '"no data, says Anna"'])('a survey never replaces a list with the answer %s', async (answer) => {
-  const fixture = new MigrationFixture();
-  await fixture.fill('pay-', 1);
-  await fixture.keyferry('survey', '--out', 'all.csv');
-  expect((await fixture.keyferry('survey', '--out', 'all.csv')).code).toBe(0);
-  editFile(fixture, 'all.csv', /,\r\n$/, `,${answer}\r\n`);
-  const { code, stderr } = await fixture.keyferry('survey', '--out', 'all.csv');
-  expect([code === 0, stderr]).toEqual([false, expect.stringContaining('it was left as it is')]);
-  expect(readFile(fixture, 'all.csv').toString()).toContain(answer);
-});
+test.each(['yes', '"no data, says Operations"'])(
+  'a survey never replaces a list with the answer %s',
+  async (answer) => {
+    const fixture = new MigrationFixture();
+    await fixture.fill('pay-', 1);
+    await fixture.keyferry('survey', '--out', 'all.csv');
+    expect((await fixture.keyferry('survey', '--out', 'all.csv')).code).toBe(0);
+    editFile(fixture, 'all.csv', /,\r\n$/, `,${answer}\r\n`);
+    const { code, stderr } = await fixture.keyferry('survey', '--out', 'all.csv');
+    expect([code === 0, stderr]).toEqual([false, expect.stringContaining('it was left as it is')]);
+    expect(readFile(fixture, 'all.csv').toString()).toContain(answer);
+  },
+);

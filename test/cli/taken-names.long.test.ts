@@ -4,7 +4,7 @@ import { MigrationFixture, trusting, work } from '../support/migration/migration
 
 const SECRET = 'generate-key, with: { type: aes, bits: 256, label: archive, id: "01"';
 const PAIR = 'generate-ec-key-pair, with: { curve: P-256, label: archive, id: "01"';
-const STATED = 'inputs: { elsewhere: "nothing, says Anna Berg", subject: CN=archive }';
+const STATED = 'inputs: { elsewhere: "nothing, says Security office", subject: CN=archive }';
 
 async function withStranger(old: string, stranger = old): Promise<MigrationFixture> {
   const fixture = new MigrationFixture();

@@ -99,13 +99,13 @@ test('has the commands of cloudhsm-cli, and no password', async () => {
   const prepare = [
     {
       do: 'cluster.create-user',
-      with: { username: 'alice', role: 'crypto-user', password: `\${{ inputs.password }}` },
+      with: { username: 'auditor', role: 'crypto-user', password: `\${{ inputs.password }}` },
     },
   ];
   const playbook = { devices: { cluster: 'cloudhsm' }, inputs: { password: { type: 'secret' } }, prepare };
   fixture.write('user.yaml', JSON.stringify({ keyferry: 1, playbook: 'user', ...playbook }));
   await fixture.json('run', 'user.yaml', '--yes', '-i', 'password=env:NEW_PASSWORD', ...TRACE);
-  const args = expect.arrayContaining(['user', 'create', '--username', 'alice']);
+  const args = expect.arrayContaining(['user', 'create', '--username', 'auditor']);
   expect(linesIn(fixture)).toContainEqual(having({ call: 'cloudhsm-cli', args, role: 'admin' }));
   expect(textIn(fixture)).not.toMatch(/correct-horse|simulated-password/);
 });

@@ -15,7 +15,7 @@ import { soakTest } from '../support/runner/sizes.ts';
 
 const FIXED = { isExportable: false };
 const QUICK = 'inputs:\n  wrapping_bits: 2048';
-const STATED = 'inputs: { elsewhere: "nothing else, says Anna" }';
+const STATED = 'inputs: { elsewhere: "nothing else, says Operations" }';
 
 const taskOf = ({ openWork }: MigrationDocument, kind: string) => openWork?.find(({ what }) => what === kind);
 
@@ -106,8 +106,8 @@ soakTest('signatures are asked for with their next command, and only for a plan 
   );
   for (const { approver, file } of requests)
     signFile(fixture.dir, { key: `${approver}.key`, file, signature: `${approver}.sig` });
-  const second = 'approve a.plan --as bert --signature bert.sig';
-  expect(await screenOf(fixture, 'approve a.plan --as anna --signature anna.sig')).toContain(
+  const second = 'approve a.plan --as admin2 --signature admin2.sig';
+  expect(await screenOf(fixture, 'approve a.plan --as admin1 --signature admin1.sig')).toContain(
     `Next: keyferry ${second}`,
   );
   await screenOf(fixture, second);

@@ -22,8 +22,8 @@ import {
 import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
-const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Anna" }';
-const SAID = 'the verifiers have the new key, says Anna';
+const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Operations" }';
+const SAID = 'the verifiers have the new key, says Operations';
 const AUTHORITY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
 
 /** Generates a non-exportable signing key without a certificate. */
@@ -186,7 +186,7 @@ describe('a signed destruction', () => {
   test.each(
     everyNth(2, [
       ['removed', ''],
-      ['changed', ', { keys: [wallet], statement: "it is empty, says Bert" }'],
+      ['changed', ', { keys: [wallet], statement: "it is empty, says Treasury" }'],
     ]),
   )('skips the key whose statement is %s, and the evidence has the other statement', async (_, more) => {
     const fixture = await signed();
@@ -195,7 +195,7 @@ describe('a signed destruction', () => {
     expect(await fixture.labels('source')).toEqual(['wallet']);
     fixture.describe(INPUTS);
     await check(fixture, 5);
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
     expect(readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8')).toContain(SAID);
   });
 });
@@ -231,7 +231,7 @@ test('without a migration, step 1 only warns, and check and any destruction need
 test('a cell that says no, or not yet, clears no key', async () => {
   const fixture = await replaced();
   fixture.describe(`${INPUTS}\nkeys: keys.csv`);
-  for (const cell of ['no', 'FALSE', '0', '#N/A', 'Not yet. Ask Bert', 'pending']) {
+  for (const cell of ['no', 'FALSE', '0', '#N/A', 'Not yet. Ask Treasury', 'pending']) {
     fixture.write('keys.csv', `label,trust-statement\nksk,${cell}\nwallet,confirmed\n`);
     expect([cell, (await check(fixture, 5)).counts]).toEqual([cell, { replaced: 1, 'open-trust': 1 }]);
   }
@@ -280,7 +280,5 @@ soakTest('check names the way on for a retired signer whose state directory is l
   fixture.describe(`${INPUTS}\n${trusting('ksk', 'wallet')}`);
   await fixture.retire(0, 1);
   rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
-  expect((await check(fixture, 5)).notes).toContainEqual(
-    expect.stringMatching(/ksk, wallet.*switch the uses on again/),
-  );
+  expect((await check(fixture, 5)).notes).toContainEqual(expect.stringMatching(/ksk, wallet.*enable the uses again/));
 });

@@ -40,7 +40,7 @@ const requestsOf = ({ dir }: MigrationFixture): readonly string[] =>
 
 test('a key goes by the label of its certificate, or by its id, and a statement names it by its id', async () => {
   const fixture = withKeys({ '0a': 'payroll', '0b': null, '0c': 'twice', '0d': 'twice' });
-  fixture.describe('inputs: { subject: "CN={label}", elsewhere: "nothing, says Anna" }');
+  fixture.describe('inputs: { subject: "CN={label}", elsewhere: "nothing, says Operations" }');
   const { stdout } = await fixture.keyferry('migrate', '--yes');
   expect(stdout).toContain('No certificate yet for 3 replaced keys (id 0c, id 0d, payroll).');
   expect(stdout).toContain("let the new key sign it with the application's tool");
@@ -51,14 +51,15 @@ test('a key goes by the label of its certificate, or by its id, and a statement 
   expect((await fixture.keyferry('overview', '--items')).stdout).toMatch(/^payroll +ec-256/m);
 
   fixture.certify();
-  const statement = 'trust: [{ keys: ["0a", "0b", "0c", "0d"], statement: "all have the new keys, says Anna" }]\n';
+  const statement =
+    'trust: [{ keys: ["0a", "0b", "0c", "0d"], statement: "all have the new keys, says Operations" }]\n';
   appendFileSync(join(fixture.dir, 'migration.yaml'), statement);
   await fixture.keyferry('migrate', '--yes');
   const { items } = await fixture.json<CheckDocument>(0, 'check', '--items');
   expect(items.find(({ id }) => id === '0a')).toMatchObject({
     label: '',
     name: 'payroll',
-    trustStatement: expect.stringContaining('Anna'),
+    trustStatement: expect.stringContaining('Operations'),
   });
 });
 

@@ -37,7 +37,10 @@ test('keys move although the search for data objects fails, and only a decision 
     ['hidden unlisted data objects: unreadable'],
   ]);
   expect(JSON.stringify(result.items)).toContain('CKR_FUNCTION_FAILED');
-  fixture.write('leave.csv', 'label,by,reason\nunlisted data objects,Anna Berg,the tool of the vendor shows none\n');
+  fixture.write(
+    'leave.csv',
+    'label,by,reason\nunlisted data objects,Security office,the tool of the vendor shows none\n',
+  );
   expect(await check(fixture, 0, '--leave', 'leave.csv')).toMatchObject({ canGo: true, complete: false });
 });
 

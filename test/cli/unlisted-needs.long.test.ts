@@ -9,7 +9,7 @@ import { MigrationFixture, simulated, waits } from '../support/migration/migrati
 import { everyNth } from '../support/runner/sizes.ts';
 
 const HELD = { isExportable: false };
-const STATED = 'elsewhere: "nothing, says Anna"';
+const STATED = 'elsewhere: "nothing, says Operations"';
 const LOSSES = 'allow_lost: "wrap,unwrap,sign,verify,derive"';
 const KMS = `, ${JSON.stringify({ 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }).slice(1, -1)}`;
 const SPARE = simulated('spare', 'pkcs11');
@@ -28,7 +28,7 @@ test('an AES key whose only copy is in Vault needs the statement, or a copy on a
 
   fixture.describe(`inputs: { ${LOSSES}, ${STATED} }`);
   expect((await fixture.json(0, 'check', '--items')).items).toMatchObject([
-    { finding: 'same', statement: 'nothing, says Anna' },
+    { finding: 'same', statement: 'nothing, says Operations' },
   ]);
   fixture.describe(`escrow: spare\ninputs: { ${LOSSES}, wrapping_bits: 2048 }`);
   expect((await fixture.migrate(0)).check?.counts).toEqual({ same: 1 });
@@ -114,7 +114,7 @@ test('a general statement covers no later key, until it is written again in othe
   expect((await fixture.keyferry('overview')).stdout).toMatch(/other\s+words/);
   await fixture.keyferry('retire', '--step', '1', '--yes');
   expect(await fixture.labels('source', 'key.encrypt')).toEqual(['late-0001']);
-  fixture.describe('inputs: { elsewhere: "nothing, also under the new key, says Anna" }');
+  fixture.describe('inputs: { elsewhere: "nothing, also under the new key, says Operations" }');
   await fixture.migrate(0);
 });
 
@@ -130,7 +130,7 @@ test('a statement covers no key that appears between a saved plan and its run', 
 
 test('the row of a later key speaks for it, even in the words of the general statement', async () => {
   const fixture = await withLateKey();
-  fixture.write('keys.csv', 'label,elsewhere\nearly-0001,\nmovable-0001,\nlate-0001,"nothing, says Anna"\n');
+  fixture.write('keys.csv', 'label,elsewhere\nearly-0001,\nmovable-0001,\nlate-0001,"nothing, says Operations"\n');
   fixture.describe(`keys: keys.csv\ninputs: { ${STATED} }`);
   await fixture.migrate(0);
 });
@@ -142,7 +142,7 @@ test('a script that repeats its statement destroys no later key', async () => {
   const steps = 'each: [{ do: source.delete-key, with: { key: "${{ key }}" } }]';
   const head = 'keyferry: 1\nplaybook: tidy\ndevices: { source: pkcs11 }\ninputs: { elsewhere: { type: string } }';
   fixture.write('tidy.yaml', `${head}\nkeys: { from: source }\n${steps}\n`);
-  await fixture.keyferry('run', 'tidy.yaml', '--yes', '--skip-blocked', '-i', 'elsewhere=nothing, says Anna');
+  await fixture.keyferry('run', 'tidy.yaml', '--yes', '--skip-blocked', '-i', 'elsewhere=nothing, says Operations');
   expect(await fixture.labels('source')).toEqual(['late-0001']);
 });
 

@@ -53,7 +53,7 @@ test('no command uses such a key before the loss of its limit is accepted', asyn
 
 test('with the consent, each command spends no more uses than the plan says', async () => {
   const fixture = await limited();
-  fixture.describe('inputs: { allow_lost: usage-limit, elsewhere: "nothing, says Anna" }');
+  fixture.describe('inputs: { allow_lost: usage-limit, elsewhere: "nothing, says Operations" }');
   let before = await spent(fixture);
   for (const command of ['migrate --dry-run', 'migrate -y', 'check', 'retire --step 1 -y']) {
     const { code, stdout } = await fixture.keyferry(...command.split(' '));

@@ -12,7 +12,7 @@ test('a triple-DES key gets an AES successor on a cluster in FIPS mode, with the
   await fixture.json(0, 'run', 'make.yaml', '--yes', '--home', 'elsewhere');
   const { code, stdout } = await fixture.keyferry('migrate', '--dry-run');
   expect([code, stdout]).toEqual([3, expect.stringContaining('for an AES successor, use -i type=aes-256')]);
-  fixture.describe('inputs: { type: aes-256, elsewhere: "nothing, says Anna" }');
+  fixture.describe('inputs: { type: aes-256, elsewhere: "nothing, says Operations" }');
   await fixture.migrate(0);
   expect(await fixture.labels('target', 'key.type == "aes"')).toEqual(['pin-key']);
 });

@@ -12,7 +12,7 @@ import { everyNth, soakTest } from '../support/runner/sizes.ts';
 const [FIRST, SECOND] = ['archive-0001', 'archive-0002'];
 const LISTS = 'keys: keys.csv\nleave: leave.csv';
 const LEAVE = 'label,by,reason\n';
-const TYPED = ['-i', 'elsewhere=nothing else, says Bert'];
+const TYPED = ['-i', 'elsewhere=nothing else, says Treasury'];
 
 const switchedOff = preparedOnce(async () => {
   const fixture = new MigrationFixture();
@@ -50,9 +50,9 @@ const CHANGES: readonly (readonly [name: string, reason: string, staying: readon
   ],
   [
     'enters leave',
-    'left behind by Anna Berg: old tapes need it',
+    'left behind by Security office: old tapes need it',
     [FIRST],
-    (fixture) => fixture.write('leave.csv', `${LEAVE}${FIRST},Anna Berg,old tapes need it\n`),
+    (fixture) => fixture.write('leave.csv', `${LEAVE}${FIRST},Security office,old tapes need it\n`),
   ],
   [
     'needs more signatures now',
@@ -70,7 +70,7 @@ const CHANGES: readonly (readonly [name: string, reason: string, staying: readon
     'gets another statement',
     'has changed since this run was planned',
     [FIRST, SECOND],
-    (fixture) => fixture.describe(`${LISTS}\ninputs: { elsewhere: "old tapes still need it, says Bert" }`),
+    (fixture) => fixture.describe(`${LISTS}\ninputs: { elsewhere: "old tapes still need it, says Treasury" }`),
   ],
 ];
 
@@ -95,8 +95,8 @@ describe.each([
       2,
       [
         ['has left', '', [FIRST, SECOND]],
-        ['has a new key', '  bert: { public-key: new.pem }\n', [FIRST, SECOND]],
-        ['has a new name', '  robert: { public-key: bert.pem }\n', []],
+        ['has a new key', '  admin2: { public-key: new.pem }\n', [FIRST, SECOND]],
+        ['has a new name', '  robert: { public-key: admin2.pem }\n', []],
       ] as const,
       turn,
     ),
@@ -107,7 +107,7 @@ describe.each([
     fixture.write('new.pem', publicKey.export({ format: 'pem', type: 'spki' }));
     fixture.write(
       'devices.yaml',
-      readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/ {2}bert:.*\n/, line),
+      readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/ {2}admin2:.*\n/, line),
     );
     const { stderr } = await fixture.keyferry(...command(run));
     expect(await fixture.labels('source')).toEqual(staying);
@@ -127,7 +127,7 @@ test('check suggests no destruction while a key of the signed run is still neede
   expect((await fixture.keyferry('check')).stdout).toContain('Next: keyferry retire --step 3');
 });
 
-soakTest('a rollback of step 2 does not count a destroyed key as switched off', async () => {
+soakTest('a rollback of step 2 does not count a destroyed key as disabled', async () => {
   const fixture = await signed();
   const [, stepTwo] = (await fixture.json<{ runs: { run: string }[] }>(0, 'runs')).runs;
   fixture.write('keys.csv', `label,wave\n${SECOND},1\n`);
@@ -154,38 +154,38 @@ soakTest('an approver whose key has left the devices file gets no text to sign',
     return requests.map(({ approver }) => approver);
   };
   const devices = join(fixture.dir, 'devices.yaml');
-  fixture.write('devices.yaml', readFileSync(devices, 'utf8').replace(/ {2}bert:.*\n/, ''));
-  expect(await asked()).toEqual(['anna']);
-  expect((await fixture.keyferry('approval-request', '--as', 'bert')).stderr).toContain('no longer has the key');
+  fixture.write('devices.yaml', readFileSync(devices, 'utf8').replace(/ {2}admin2:.*\n/, ''));
+  expect(await asked()).toEqual(['admin1']);
+  expect((await fixture.keyferry('approval-request', '--as', 'admin2')).stderr).toContain('no longer has the key');
   rmSync(devices);
-  expect(await asked()).toEqual(['anna', 'bert']);
+  expect(await asked()).toEqual(['admin1', 'admin2']);
 });
 
 soakTest('approve does not suggest an approver whose key has left the devices file', async () => {
   const fixture = await switchedOff();
   await fixture.retire(4, 3, '--skip-wait');
-  fixture.write('devices.yaml', readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/ {2}bert:.*\n/, ''));
+  fixture.write('devices.yaml', readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8').replace(/ {2}admin2:.*\n/, ''));
   const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
-  signFile(fixture.dir, { key: 'anna.key', file: requests[0]?.file ?? '', signature: 'anna.sig' });
-  const { stdout } = await fixture.keyferry('approve', '--as', 'anna', '--signature', 'anna.sig');
-  expect(stdout).toContain('1 of 2 (anna); may still sign: nobody');
+  signFile(fixture.dir, { key: 'admin1.key', file: requests[0]?.file ?? '', signature: 'admin1.sig' });
+  const { stdout } = await fixture.keyferry('approve', '--as', 'admin1', '--signature', 'admin1.sig');
+  expect(stdout).toContain('1 of 2 (admin1); may still sign: nobody');
   expect(stdout).toMatch(/no longer has enough approvers.*Next: keyferry cancel/s);
-  expect(stdout).not.toContain('bert');
+  expect(stdout).not.toContain('admin2');
   const status = (await fixture.keyferry('status')).stdout;
   expect(status).toMatch(/may still sign: nobody.*Next: keyferry cancel/s);
-  expect(status).not.toMatch(/bert|nobody has signed/);
+  expect(status).not.toMatch(/admin2|nobody has signed/);
   expect(await fixture.json(0, 'status')).toMatchObject({ approvals: [{ mayStillSign: [] }] });
 });
 
 test('status calls a step approved only while the devices file has the keys of its signers', async () => {
   const fixture = await signed();
   const devices = readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8');
-  fixture.write('devices.yaml', devices.replace(/ {2}bert:.*\n/, ''));
+  fixture.write('devices.yaml', devices.replace(/ {2}admin2:.*\n/, ''));
   expect((await fixture.keyferry('status')).stdout).toMatch(
-    /No longer approved.*bert has signed.*Next: keyferry cancel/s,
+    /No longer approved.*admin2 has signed.*Next: keyferry cancel/s,
   );
   fixture.write('devices.yaml', devices);
-  expect((await fixture.keyferry('status')).stdout).toMatch(/Approved: .*anna, bert.*Next: keyferry resume/s);
+  expect((await fixture.keyferry('status')).stdout).toMatch(/Approved: .*admin1, admin2.*Next: keyferry resume/s);
   expect((await fixture.keyferry('report', '--format', 'html')).stdout).not.toContain('nobody has signed');
 });
 

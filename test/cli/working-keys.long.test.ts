@@ -1,4 +1,4 @@
-/** `retire` on a YubiHSM, whose keys nobody can switch off. */
+/** `retire` on a YubiHSM, whose keys nobody can disable. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,7 +35,7 @@ const KMS = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`)
 const OTHER_ID = 0x0101;
 const STEP_2 = 'retire-keys-2-stop-decrypting.yaml';
 const shipped = (name: string): string => readFileSync(new URL(`../../playbooks/${name}`, import.meta.url), 'utf8');
-const REWORDED = WITHOUT_SWITCH_OFF.replace(UNUSED, 'the quarterly job is stopped, says Bert');
+const REWORDED = WITHOUT_SWITCH_OFF.replace(UNUSED, 'the quarterly job is stopped, says Treasury');
 const UNSTATED = WITHOUT_SWITCH_OFF.replace(UNUSED, 'tbd');
 const FORBIDDEN = `without-switch-off: false\n${WITHOUT_SWITCH_OFF}`;
 const LOGINS = 'key.is_login';
@@ -81,8 +81,8 @@ async function destroy(fixture: MigrationFixture, code = 0): Promise<MigrationDo
   return await fixture.retire(code, 3, '--skip-wait');
 }
 
-/** Screens may say that a key cannot be switched off, and nothing else with these words. */
-const CALLED_OFF = /(?<!cannot be )switched off|no longer decrypt|stopped encrypting/i;
+/** Screens may say that a key cannot be disabled, and nothing else with these words. */
+const CALLED_OFF = /(?<!cannot be )disabled|no longer decrypt|stopped encrypting/i;
 
 // CI has this protection in "a use while the run waits for signatures keeps the key, and all screens lead to step 2".
 soakTest(
@@ -108,7 +108,7 @@ soakTest(
         pasted(readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'), { ...block, lines }),
       );
     };
-    const warning = /cannot switch off 3 keys .* no failing application will warn of a forgotten user/;
+    const warning = /cannot disable 3 keys .* no failing application will warn of a forgotten user/;
     expect(await type('survey')).toMatch(warning);
     let screen = await type('migrate', '--dry-run');
     expect(screen).toMatch(warning);
@@ -159,8 +159,8 @@ soakTest(
     expect(await type('overview', '--items')).toMatch(/3 old keys were destroyed/);
     expect(readdirSync(join(fixture.dir, 'evidence'))).toContain('SHA256SUMS.sig');
     const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8');
-    expect(page).toMatch(/Switched off<\/b> <strong>0<.*Stated to be unused<\/b> <strong>3</s);
-    expect(page).toContain('no application has used them since Monday, says Anna');
+    expect(page).toMatch(/Disabled<\/b> <strong>0<.*Stated to be unused<\/b> <strong>3</s);
+    expect(page).toContain('no application has used them since Monday, says Operations');
     expect(screens.filter((each) => CALLED_OFF.test(each))).toEqual([]);
   },
 );
@@ -260,7 +260,7 @@ describe('the consent and the statement', () => {
     expect(await fixture.json(0, 'overview')).toHaveProperty('waitingTimeEnds');
     fixture.write(
       'leave.csv',
-      'label,by,reason\nbilling,Anna,it stays for the audit\nmail,Anna,it stays for the audit\n',
+      'label,by,reason\nbilling,Operations,it stays for the audit\nmail,Operations,it stays for the audit\n',
     );
     fixture.describe(`leave: leave.csv\n${WITHOUT_SWITCH_OFF}`);
     expect(await fixture.json(0, 'overview')).not.toHaveProperty('waitingTimeEnds');
@@ -272,7 +272,7 @@ describe('the consent and the statement', () => {
     await fixture.json(0, 'approval-request', '--out', 'texts');
     const [name = ''] = readdirSync(join(fixture.dir, 'texts'));
     const text = readFileSync(join(fixture.dir, 'texts', name), 'utf8').replaceAll('\n  ', ' ');
-    expect(text).toContain('2 keys (billing, mail) cannot be switched off, and have worked until now.');
+    expect(text).toContain('2 keys (billing, mail) cannot be disabled, and have worked until now.');
     expect(text).toContain(UNUSED);
     expect(text).toContain('Silence in the audit log of source proves nothing');
   });
@@ -309,7 +309,9 @@ describe('the consent and the statement', () => {
     const screens = [await screenOf(fixture, 'status', '--items'), await screenOf(fixture, 'report')];
     screens.push(await screenOf(fixture, 'rollback', run, '--yes'), await screenOf(fixture, 'status', '--items'));
     expect(screens.join('\n')).toContain('2 keys will no longer count as unused.');
-    expect(screens.filter((screen) => CALLED_OFF.test(screen) || /switched on|on again/.test(screen))).toEqual([]);
+    expect(
+      screens.filter((screen) => CALLED_OFF.test(screen) || /enabled again|enables? [a-z ]*again/.test(screen)),
+    ).toEqual([]);
     const result = await fixture.retire(4, 3, '--skip-wait');
     expect(result).toMatchObject({ runs: [], next: 'keyferry retire --step 2' });
   });
@@ -360,7 +362,7 @@ describe('the identity of a key', () => {
     const fixture = await spaced();
     fixture.write(
       'leave.csv',
-      `label,id,by,reason\nmail ,${SIGNER_ID.toString(16).padStart(4, '0')},Anna Berg,a test\n`,
+      `label,id,by,reason\nmail ,${SIGNER_ID.toString(16).padStart(4, '0')},Security office,a test\n`,
     );
     fixture.describe('leave: leave.csv');
     const { items } = await fixture.json<CheckDocument>(5, 'check', '--items');
@@ -398,7 +400,7 @@ describe('the identity of a key', () => {
     expect(openWork).toContainEqual(expect.objectContaining({ what: 'unidentified', objects: ['tokens'] }));
     await destroy(fixture, 4);
     expect(await oldKeys(fixture)).toEqual(['tokens']);
-    fixture.write('leave.csv', 'label,by,reason\ntokens,Anna,it is deleted by hand\n');
+    fixture.write('leave.csv', 'label,by,reason\ntokens,Operations,it is deleted by hand\n');
     fixture.describe(`leave: leave.csv\n${WITHOUT_SWITCH_OFF}`);
     expect((await fixture.retire(0, 3)).next).toMatch(/^keyferry evidence/);
   });
@@ -503,7 +505,7 @@ describe('the audit log', () => {
     const fixture = await moved();
     const run = (await fixture.retire(0, 2)).runs[0]?.run ?? '';
     await asApplication(fixture, (application) => sign(application, SIGNER_ID));
-    fixture.describe(WITHOUT_SWITCH_OFF.replace(UNUSED, 'nobody uses them, says Anna'));
+    fixture.describe(WITHOUT_SWITCH_OFF.replace(UNUSED, 'nobody uses them, says Operations'));
     expect(await screenOf(fixture, 'retire', '--step', '2', '--yes')).toMatch(/billing: the audit log shows/);
     expect((await fixture.retire(4, 2)).runs).toEqual([]);
     await fixture.json(0, 'rollback', run, '--yes');

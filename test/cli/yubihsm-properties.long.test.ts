@@ -260,7 +260,7 @@ async function play({ put, loses = {}, stays = [] }: Sample, target: Target): Pr
   const describe = (words: readonly string[]): void => {
     const inputs = {
       ...(target !== 'vault' && { wrapping_bits: 2048 }),
-      elsewhere: 'nothing, says Anna',
+      elsewhere: 'nothing, says Operations',
       without_csr: true,
       allow_lost: words.join(),
     };

@@ -11,7 +11,7 @@ import { DeviceState } from '../../src/simulators/yubihsm/device-state.ts';
 import { CertificateAuthority } from '../support/migration/certificate-authority.ts';
 import { MigrationFixture, simulated, trusting, waits, work } from '../support/migration/migration-fixture.ts';
 
-const STATED = 'subject: "CN={label}", elsewhere: "nothing, says Anna"';
+const STATED = 'subject: "CN={label}", elsewhere: "nothing, says Operations"';
 
 /** Runs the steps on the devices. */
 async function prepare(fixture: MigrationFixture, devices: string, steps: readonly string[]): Promise<void> {
@@ -169,7 +169,7 @@ test('the certificate of a key on a YubiHSM gives the subject of the CSR, and it
   const second = await fixture.migrate(4);
   expect(second.check).toMatchObject({ canGo: false, counts: { replaced: 3, 'only-here': 1 } });
   // Only the certificate without a key needs a decision.
-  fixture.write('leave.csv', 'label,by,reason\nreused,Anna,its key was deleted long ago\n');
+  fixture.write('leave.csv', 'label,by,reason\nreused,Operations,its key was deleted long ago\n');
   fixture.describe(`leave: leave.csv\ninputs: { ${STATED} }\n${trusting('other', 'plain')}`);
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
   expect((await fixture.keyferry('overview')).stdout).toContain('keyferry retire --step 2');

@@ -1,4 +1,4 @@
-/** A target-only adapter that the suite has never seen, written against the port alone, with faults to switch on. */
+/** A target-only adapter that the suite has never seen, written against the port alone, with faults to enable. */
 import { privateDecrypt, randomBytes } from 'node:crypto';
 import type { ActionCall, Adapter, DeviceDescription, KeyDevice, Outputs } from '../../src/device/adapter.ts';
 import { ActingDevice } from '../../src/device/kit/acting-device.ts';

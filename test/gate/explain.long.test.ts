@@ -53,7 +53,7 @@ test('names the proofs of a replaced key, by its label or id, and the library re
   expect(await fixture.json(0, 'check')).not.toHaveProperty('explained');
 });
 
-soakTest('says when a comparison rests on a record, because the key is switched off', async () => {
+soakTest('says when a comparison rests on a record, because the key is disabled', async () => {
   const fixture = await migrated();
   expect(answersIn(await explain(fixture, 0, 'payments-0001')).key).toBe('seen');
   for (const step of [1, 2]) await fixture.retire(0, step);
@@ -67,7 +67,7 @@ soakTest('shows all open needs at once, and then the consent and the statement t
   const document = await explain(fixture, 5, 'payments-0001');
   expect(answersIn(document)).toMatchObject({ key: 'seen', uses: 'lost-use', 'unlisted-data': 'other-format' });
   expect(document.items).toEqual((await fixture.json<CheckDocument>(5, 'check')).items);
-  fixture.describe(`inputs: { elsewhere: "none, says Anna", allow_lost: "${document.lostUses?.allowLost}" }`);
+  fixture.describe(`inputs: { elsewhere: "none, says Operations", allow_lost: "${document.lostUses?.allowLost}" }`);
   expect(answersIn(await explain(fixture, 0, 'payments-0001'))).toMatchObject({
     uses: 'consent',
     'unlisted-data': 'statement',
@@ -79,9 +79,9 @@ soakTest('explains a data object and its decision, while the exit code speaks fo
   await storeInHsm(join(fixture.dir, 'simulated/source'), 'licence', Buffer.from('some content'));
   expect(answersIn(await explain(fixture, 5, 'licence'))).toEqual({ content: 'only-here' });
   expect((await explain(fixture, 5, OLD_KEY)).explained).toMatchObject([{ mayGo: true }]);
-  fixture.write('leave.csv', 'label,by,reason\nlicence,Anna Berg,it has expired\n');
+  fixture.write('leave.csv', 'label,by,reason\nlicence,Security office,it has expired\n');
   expect(await screenOf(fixture, 'check', '--leave', 'leave.csv', '--explain', 'licence')).toMatch(
-    /^exit 0: .*licence \(data\) is left behind by Anna Berg: it has expired/,
+    /^exit 0: .*licence \(data\) is left behind by Security office: it has expired/,
   );
 });
 

@@ -6,7 +6,7 @@ import { MigrationFixture, preparedOnce } from '../support/migration/migration-f
 import { generateSecret } from '../support/pkcs11/application-keys.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
-const ELSEWHERE = 'elsewhere: "nothing, says Anna"';
+const ELSEWHERE = 'elsewhere: "nothing, says Operations"';
 
 const adopted = preparedOnce(async () => {
   const fixture = new MigrationFixture();
@@ -44,7 +44,7 @@ test('a row under leave accepts a weak successor, but is no statement about data
     'tidy.yaml',
     JSON.stringify({ keyferry: 1, playbook: 'tidy', devices, keys: { from: 'source' }, each }),
   );
-  fixture.write('leave.csv', 'label,by,reason\nold,Anna,the tapes need it\n');
+  fixture.write('leave.csv', 'label,by,reason\nold,Operations,the tapes need it\n');
   fixture.describe('leave: leave.csv');
   await fixture.json(0, 'check');
   const { code, stdout } = await fixture.keyferry('run', './tidy.yaml', '--yes');
@@ -59,7 +59,7 @@ test.each(['migration.yaml', 'keys.csv'])(
     await original.json(0, 'check');
     const fixture = MigrationFixture.copyOf(original.dir);
     const evidence = async (folder: string): Promise<string> => {
-      await fixture.keyferry('evidence', '--all', '--key', 'anna.key', '--out', folder);
+      await fixture.keyferry('evidence', '--all', '--key', 'admin1.key', '--out', folder);
       return readFileSync(join(fixture.dir, folder, 'report.html'), 'utf8');
     };
     expect(await evidence('first')).toContain('source can go in this rehearsal');
@@ -86,7 +86,7 @@ soakTest('the screens, the signed text and the evidence count the same grounds',
     expect((await fixture.keyferry(...command)).stdout).toContain(`needs it.\n${line}\n`);
   expect(await fixture.json(0, 'check')).toMatchObject({ grounds: { comparedKeys: 2, successors: 1, statements: 1 } });
   const page = async (folder: string): Promise<string> => {
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', folder);
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', folder);
     return readFileSync(join(fixture.dir, folder, 'report.html'), 'utf8');
   };
   expect(await page('before')).toContain(line);

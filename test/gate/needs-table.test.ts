@@ -79,7 +79,7 @@ const inLedger =
 
 const NO_COPY: Change = ({ target }) => target.keys.splice(0);
 const NO_PUBLIC_KEY: Change = ({ target }) => target.keys.pop();
-const STATED = asking({ statement: 'no data needs it, says Anna' });
+const STATED = asking({ statement: 'no data needs it, says Operations' });
 const CLUSTERS: Change = (world) => {
   for (const device of [world.old, world.target]) become(device, cloudhsm);
   source({ sharing: { owners: ['admin'], users: ['shop'] } })(world);
@@ -89,7 +89,7 @@ const IMPORTED: Change = ({ ledger }) =>
 const OPENS_BACKUP: Change = ({ ledger }) => vi.spyOn(ledger.folders, 'opensBackup').mockReturnValue(true);
 const OBJECTED = inLedger({ others: { against: () => [{ finding: 'open-data', reason: 'a file needs it' }] } });
 const TRUSTED: Change = (world) => {
-  asking({ trust: 'they have the new key, says Anna' })(world);
+  asking({ trust: 'they have the new key, says Operations' })(world);
   inLedger({ project: { ...world.ledger.project, writeAnswers: async () => undefined } })(world);
 };
 const RESTRICTED = source({ restrictions: { 'end-date': '20301231' } });
@@ -225,9 +225,9 @@ const TABLE: Readonly<Record<NeedName, readonly Row[]>> = {
   ],
   applications: [
     ['nobody has stated anything', 'aes', [], '-', '-', '-', '-', '-', '-'],
-    ['a migration forbids the statement', 'aes', [asking({ unused: 'nobody uses it, says Anna' }), migration({ isWithoutSwitchOff: false })], 'in-use', 'in-use', 'in-use', 'in-use', 'in-use', 'in-use'],
-    ['only a playbook has the statement', 'aes', [asking({ unused: 'nobody uses it, says Anna' })], 'says', 'says', 'says', 'says', 'says', 'says'],
-    ['a migration allows it', 'aes', [asking({ unused: 'nobody uses it, says Anna' }), migration({ isWithoutSwitchOff: true })], 'says', 'says', 'says', 'says', 'says', 'says'],
+    ['a migration forbids the statement', 'aes', [asking({ unused: 'nobody uses it, says Operations' }), migration({ isWithoutSwitchOff: false })], 'in-use', 'in-use', 'in-use', 'in-use', 'in-use', 'in-use'],
+    ['only a playbook has the statement', 'aes', [asking({ unused: 'nobody uses it, says Operations' })], 'says', 'says', 'says', 'says', 'says', 'says'],
+    ['a migration allows it', 'aes', [asking({ unused: 'nobody uses it, says Operations' }), migration({ isWithoutSwitchOff: true })], 'says', 'says', 'says', 'says', 'says', 'says'],
   ],
   objections: [
     ['no computer objects', 'aes', [], '-', '-', '-', '-', '-', '-'],

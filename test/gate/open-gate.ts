@@ -50,7 +50,7 @@ export interface Subject {
   /** What the run of a plan will create. */
   readonly arrival: NonNullable<KeyQuestion['expected']>['kind'];
   readonly laterLosses: readonly string[];
-  /** Set if the step records this statement in the place of switching the key off. */
+  /** Set if the step records this statement in the place of disabling the key. */
   readonly unused?: string | undefined;
 }
 

@@ -181,7 +181,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     name: 'AWS KMS has the only copy',
     prepare: () => migrated(4, oneKey({}, simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`))),
     spoil: (fixture) =>
-      fixture.describe('inputs: { elsewhere: "none, says Anna", allow_lost: "sign,verify,wrap,unwrap" }'),
+      fixture.describe('inputs: { elsewhere: "none, says Operations", allow_lost: "sign,verify,wrap,unwrap" }'),
     arrival: 'service-copy',
     says: /may need it again/,
     blocks: [...CLAIMED, ...BARE, ...PLANNED],
@@ -192,7 +192,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: () => migrated(4, withHmacKeys([{ label: OLD_KEY, bytes: 32, isExportable: false }])),
     spoil(fixture) {
       fixture.write('keys.csv', `label,kms-key\n${OLD_KEY},alias/prepared\n`);
-      fixture.describe('keys: keys.csv\ninputs: { elsewhere: "none, says Anna" }');
+      fixture.describe('keys: keys.csv\ninputs: { elsewhere: "none, says Operations" }');
     },
     arrival: 'successor',
     says: /but its kms-key is alias\/prepared/,
@@ -204,7 +204,7 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
     prepare: () => migrated(4, withHmacKeys([{ label: OLD_KEY, bytes: 32, isExportable: false }])),
     spoil(fixture) {
       fixture.write('keys.csv', `label,kms-usage\n${OLD_KEY},ENCRYPT_DECRYPT\n`);
-      fixture.describe('keys: keys.csv\ninputs: { elsewhere: "none, says Anna" }');
+      fixture.describe('keys: keys.csv\ninputs: { elsewhere: "none, says Operations" }');
     },
     arrival: 'successor',
     says: /has the usage GENERATE_VERIFY_MAC, but its kms-usage is ENCRYPT_DECRYPT/,
@@ -245,7 +245,8 @@ export const OPEN_NEEDS: readonly OpenNeed[] = [
   {
     need: 'uses',
     name: 'the copy in Vault cannot wrap',
-    prepare: () => migrated(4, oneKey({}, simulated('target', 'vault')), 'inputs: { elsewhere: "none, says Anna" }'),
+    prepare: () =>
+      migrated(4, oneKey({}, simulated('target', 'vault')), 'inputs: { elsewhere: "none, says Operations" }'),
     says: /its copy on target cannot .*wrap/,
     blocks: CLAIMED,
     warns: BARE,

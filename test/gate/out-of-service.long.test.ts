@@ -1,4 +1,4 @@
-/** The guards of the retirement hold for keys that are switched off, and for keys that are only stated to be unused. */
+/** The guards of the retirement hold for keys that are disabled, and for keys that are only stated to be unused. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -8,7 +8,7 @@ import { generateSecret } from '../support/pkcs11/application-keys.ts';
 import { WITHOUT_SWITCH_OFF } from '../support/yubihsm/working-keys.ts';
 
 describe.each([
-  ['is switched off', true],
+  ['is disabled', true],
   ['is stated to be unused', false],
 ])('a key that %s', (_name, isModifiable) => {
   let move = '';
@@ -79,7 +79,7 @@ test('with without-switch-off: false, retire leaves a key that is not modifiable
   expect(await fixture.labels('source', 'key.encrypt')).toEqual(['fixed']);
 });
 
-test('a device that refuses to switch keys off needs its setting, and then the statement', async () => {
+test('a device that refuses to disable keys needs its setting, and then the statement', async () => {
   const source = simulated('source', 'luna-classic', ', defects: [fixed-usage]');
   const fixture = new MigrationFixture(source + simulated('target', 'pkcs11'));
   await fixture.fill('payroll', 1);

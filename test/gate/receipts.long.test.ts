@@ -137,7 +137,16 @@ test('the receipt of a destroyed key still speaks for the certificate of its iss
   await atDay(31, async () => {
     await sites.ask();
     await sites.answer();
-    await london.json(4, 'run', 'retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Anna', '--yes');
+    await london.json(
+      4,
+      'run',
+      'retire-keys-3-destroy',
+      '-i',
+      'prefix=',
+      '-i',
+      'elsewhere=none, says Operations',
+      '--yes',
+    );
     await london.sign();
     await london.json(0, 'resume');
     expect(await sites.check()).toMatch(/^exit 0.*a receipt shows the same content/);
@@ -195,7 +204,7 @@ test('step 1 restricts the public key of a confirmed pair too', async () => {
 
 test.each(
   everyNth(2, [
-    ['an AES key', handedOver, 'the retirement has switched off encrypt'],
+    ['an AES key', handedOver, 'the retirement has disabled encrypt'],
     ['an RSA pair', withRsaKey, 'changed since'],
   ]),
 )('after step 1, a backup writes no weaker file for %s, and a handover warns', async (_kind, prepare, warning) => {
@@ -235,7 +244,7 @@ test('a receipt of an earlier release allows steps 1 and 2, and is renewed after
     expect(await london.json(0, 'run', step, '-i', 'prefix=', '--yes')).toHaveProperty('summary.migrated', 1);
 
   const plan = () =>
-    screenOf(london, 'plan', 'retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Anna');
+    screenOf(london, 'plan', 'retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Operations');
   await atDay(31, async () => {
     expect(await plan()).toMatch(way);
     await sites.ask();

@@ -70,7 +70,7 @@ soakTest.each<[string, (fixture: MigrationFixture) => unknown, string]>([
   expect(await check(fixture)).toContain(note);
   await fixture.retire(0, 1);
   expect(await fixture.labels('source', 'key.sign || key.encrypt')).toEqual([]);
-  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
 });
 
 test.each<[string, (fixture: MigrationFixture) => unknown, readonly string[]]>(

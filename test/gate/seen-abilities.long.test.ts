@@ -71,7 +71,7 @@ const retired = preparedOnce(async () => {
   return fixture;
 });
 
-const STEP_3 = ['retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Anna'];
+const STEP_3 = ['retire-keys-3-destroy', '-i', 'prefix=', '-i', 'elsewhere=none, says Operations'];
 
 test.each(
   everyNth(3, [
@@ -110,7 +110,7 @@ test.each(
 test.each([
   ['', /^exit 5.*its copy on target has no use/],
   ['escrow: spare', /^exit 5.*cannot sign, although its copy on spare can/],
-])('the copy of a key that was switched off in a lost state directory clears nothing (%s)', async (lines, says) => {
+])('the copy of a key that was disabled in a lost state directory clears nothing (%s)', async (lines, says) => {
   const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.labels('source');
   // An EC key would not be comparable, because the proof of its step 1 is lost.

@@ -14,7 +14,7 @@ export const stateOf = ({ dir }: MigrationFixture, device: string): string => jo
 
 /** Returns Berlin with an open handover. Generating its key pair is slow, so tests should share it. */
 export async function openedHandover(target = simulated('target', 'pkcs11')): Promise<MigrationFixture> {
-  const devices = simulated('source', 'pkcs11') + target + folderEntry('parcel', 'stick', 'signing-key: anna.key');
+  const devices = simulated('source', 'pkcs11') + target + folderEntry('parcel', 'stick', 'signing-key: admin1.key');
   const berlin = new MigrationFixture(devices);
   await openHandover(berlin);
   return berlin;
@@ -34,12 +34,12 @@ export class TwoSites {
   constructor(berlin: MigrationFixture) {
     this.berlin = berlin;
     this.stick = join(berlin.dir, 'stick');
-    const folder = folderEntry('target', this.stick, 'signing-key: anna.key, signed-by: [berlin.pem]');
+    const folder = folderEntry('target', this.stick, 'signing-key: admin1.key, signed-by: [berlin.pem]');
     this.london = new MigrationFixture(simulated('source', 'pkcs11') + folder + simulated('spare', 'pkcs11'));
-    cpSync(join(berlin.dir, 'anna.pem'), join(this.london.dir, 'berlin.pem'));
-    cpSync(join(this.london.dir, 'anna.pem'), join(berlin.dir, 'london.pem'));
+    cpSync(join(berlin.dir, 'admin1.pem'), join(this.london.dir, 'berlin.pem'));
+    cpSync(join(this.london.dir, 'admin1.pem'), join(berlin.dir, 'london.pem'));
     const devices = readFileSync(join(berlin.dir, 'devices.yaml'), 'utf8');
-    berlin.write('devices.yaml', devices.replace('anna.key }', 'anna.key, signed-by: [london.pem] }'));
+    berlin.write('devices.yaml', devices.replace('admin1.key }', 'admin1.key, signed-by: [london.pem] }'));
   }
 
   async pack(): Promise<void> {
@@ -74,6 +74,6 @@ export class TwoSites {
     }
     const { name, text } = newList(files);
     this.berlin.write(`stick/${name}`, text);
-    signFile(this.berlin.dir, { key: 'anna.key', file: `stick/${name}`, signature: `stick/${signatureOf(name)}` });
+    signFile(this.berlin.dir, { key: 'admin1.key', file: `stick/${name}`, signature: `stick/${signatureOf(name)}` });
   }
 }

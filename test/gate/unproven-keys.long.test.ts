@@ -1,6 +1,6 @@
 /**
  * An EC private key that shows no point and gives no proof must not pass for the key whose public object has its id.
- * The simulated token has no C_CopyObject, so a key that is switched off has only its records.
+ * The simulated token has no C_CopyObject, so a key that is disabled has only its records.
  */
 
 import { readFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { template } from '../support/pkcs11/cryptoki-templates.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 import { openedHandover, stateOf, TwoSites } from './two-sites.ts';
 
-const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna Berg" }';
+const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Security office" }';
 const UNPROVEN = 'neither shows nor proves its public key; let it sign (CKA_SIGN)';
 const PAIR = newPair();
 
@@ -94,7 +94,7 @@ test('no command takes a swapped key for the moved one, and the ways on of the s
   await fixture.migrate(4);
   expect(await fixture.labels('target')).toEqual(['web', 'web-2']);
   // The former public key stands alone now.
-  fixture.write('leave.csv', 'label,by,reason\nweb,Anna Berg,its private key has moved\n');
+  fixture.write('leave.csv', 'label,by,reason\nweb,Security office,its private key has moved\n');
   fixture.describe(`${INPUTS}\nleave: leave.csv`);
   await fixture.migrate(0);
 });
@@ -121,7 +121,7 @@ test('the copy must prove itself too', async () => {
   await fixture.migrate(0);
 });
 
-test('a key that was switched off before any step needs a proof, and can give it', async () => {
+test('a key that was disabled before any step needs a proof, and can give it', async () => {
   const fixture = await moved();
   await letSign(fixture, false);
   await expectKept(fixture);
@@ -130,7 +130,7 @@ test('a key that was switched off before any step needs a proof, and can give it
   await expectDestruction(fixture);
 });
 
-soakTest("a blocked step records the proof, so that the vendor's tool can switch the key off", async () => {
+soakTest("a blocked step records the proof, so that the vendor's tool can disable the key", async () => {
   const fixture = await moved();
   const [plain, fixed] = ['simulated/source }', 'simulated/source, capabilities: { switch-off: false } }'];
   editFile(fixture, 'devices.yaml', plain, fixed);

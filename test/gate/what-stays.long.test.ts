@@ -81,14 +81,14 @@ test('no decision clears a device with a record of an unknown kind, and hidden f
   const path = '.keyferry/ledger/hold-0123456789abcdef.jsonl';
   fixture.write(path, '{"format":1}\n');
   fixture.write('.keyferry/ledger/._check-0123456789abcdef.jsonl', 'attributes of a file system');
-  fixture.write('leave.csv', `label,by,reason\n${KEY},Anna Berg,it is unused\n`);
+  fixture.write('leave.csv', `label,by,reason\n${KEY},Security office,it is unused\n`);
   const { problems } = await fixture.json<CheckDocument>(5, 'check', '--leave', 'leave.csv');
   expect(problems).toEqual([expect.stringContaining(path)]);
   rmSync(join(fixture.dir, path));
   await fixture.json(0, 'check');
 });
 
-test('a tried backup still counts for an HMAC key in AWS KMS after the key is switched off', async () => {
+test('a tried backup still counts for an HMAC key in AWS KMS after the key is disabled', async () => {
   const account = simulated('target', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
   const folder = '  parcel: { adapter: parcel, driver: folder, path: backup }\n';
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('spare', 'pkcs11') + account + folder);

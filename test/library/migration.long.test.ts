@@ -38,7 +38,7 @@ test('migrate returns its runs if it is aborted after one of them', async () => 
   expect((await session.migrate(file)).state).toBe('done');
 });
 
-test('retire says when the waiting time ends, once keys are switched off', async () => {
+test('retire says when the waiting time ends, once keys are disabled', async () => {
   const { fixture, open, file } = await prepared('inputs: { wrapping_bits: 2048 }');
   const session = await open();
   const end = async () => (await session.retire(file, 2, { dryRun: true })).waitingTimeEnds;

@@ -128,7 +128,7 @@ const generating = (role: string): readonly WrittenStep[] => [
   step('ec', `${role}.generate-ec-key-pair`, { curve: 'P-256', label: 'new-ec' }),
 ];
 
-/** Only a migration can accept keys that are not switched off. */
+/** Only a migration can accept keys that are not disabled. */
 const withConsent =
   (prepare: Prepare, from: string, to: string): Prepare =>
   async (fixture) => {

@@ -166,7 +166,7 @@ describe('the plan', () => {
     expect(items.map((item) => item.effects?.[0]?.how)).toEqual([1, 2].map((n) => `set label to "OLD-pay-000${n}"`));
   });
 
-  test('calls a use final on a device that does not switch it on again', async () => {
+  test('calls a use final on a device that does not enable it again', async () => {
     const fixture = await ownMove({ each: [set('decrypt', false)] }, { defects: ['one-way-usage'] });
     expect(await fixture.said(0, 'plan', 'own.yaml')).toMatch(
       /Cannot be undone: .*set decrypt to false\. source has refused/,
@@ -234,7 +234,7 @@ describe('a rollback', () => {
     expect(await fixture.keysOn('source')).toMatchObject([{ attributes: { derive: true } }]);
   });
 
-  test('switches no use on against a later retirement', async () => {
+  test('enables no use against a later retirement', async () => {
     const fixture = await ownMove({ each: [...MOVE, set('encrypt', false)] });
     const run = await fixture.runOwn();
     fixture.writeMigration();
@@ -246,7 +246,7 @@ describe('a rollback', () => {
     expect([await fixture.keysOn('source'), (await fixture.keysOn('target')).length]).toEqual([retired, 2]);
   });
 
-  test('switches no use on against a step 1 that has found nothing to do for this key', async () => {
+  test('enables no use against a step 1 that has found nothing to do for this key', async () => {
     const each = [set('encrypt', false), set('wrap', false), set('sign', false)];
     const fixture = await ownMove({ keys: { from: 'source', where: FIRST_ONLY }, each });
     fixture.writeMigration();
@@ -314,7 +314,7 @@ describe('after a kill', () => {
 
 describe('migrate', () => {
   test.each([
-    ['switches off a use', { each: [...MOVE, set('decrypt', false)] }],
+    ['disables a use', { each: [...MOVE, set('decrypt', false)] }],
     ['does so in after-each', { each: MOVE, 'after-each': [set('encrypt', false)] }],
     ['does so in prepare', { prepare: [FIND, set('decrypt', false, 'steps.found.key')], each: MOVE }],
     [

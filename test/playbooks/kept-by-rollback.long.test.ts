@@ -236,7 +236,7 @@ soakTest('the screen, the page and the approvers have the sentences of the JSON'
   expect(cannotBeUndone).toEqual(parts.map((part) => expect.stringContaining(part)));
   const { run } = await fixture.json<{ run: string }>(4, 'run', 'own.yaml', '--yes');
   await fixture.json(0, 'approval-request', run, '--out', 'texts');
-  const [text = ''] = readdirSync(join(fixture.dir, 'texts')).filter((name) => name.includes('anna'));
+  const [text = ''] = readdirSync(join(fixture.dir, 'texts')).filter((name) => name.includes('admin1'));
   const views = [
     await screenOf(fixture, 'plan', 'own.yaml'),
     await screenOf(fixture, 'plan', 'own.yaml', '--format', 'html'),

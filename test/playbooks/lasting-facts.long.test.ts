@@ -14,7 +14,7 @@ describe('a use that a playbook has taken from the copies', () => {
     const fixture = await ownMove({ each: without('encrypt') });
     await fixture.runOwn();
     fixture.writeMigration();
-    const sentence = '2 keys (pay-0001, pay-0002) cannot encrypt, because a playbook has switched that off';
+    const sentence = '2 keys (pay-0001, pay-0002) cannot encrypt, because a playbook has disabled that';
     expect(await fixture.said(0, 'check')).toContain(sentence);
     const { grounds } = await fixture.json<CheckDocument>(0, 'check');
     expect(grounds).toMatchObject({ statements: 0, takenUses: [{ uses: ['encrypt'], keys: 2 }] });

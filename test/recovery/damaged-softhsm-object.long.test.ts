@@ -20,7 +20,7 @@ function tokensWithKey(keyOptions: string) {
   const device = (token: string) =>
     `${token}: { adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${token}, pin: { env: PIN } }`;
   writeFileSync(join(dir, 'devices.yaml'), `devices: { ${device('old')}, ${device('new')} }`, { mode: 0o600 });
-  const inputs = 'inputs: { wrapping_bits: 2048, elsewhere: "no data, says Anna Berg" }';
+  const inputs = 'inputs: { wrapping_bits: 2048, elsewhere: "no data, says Security office" }';
   writeFileSync(join(dir, 'migration.yaml'), `keyferry: 1\nmigration: job\nfrom: old\nto: new\n${inputs}\n`);
   const tool = (line: string) =>
     execSync(`${line.replace('MODULE', SOFTHSM_MODULE)} --pin 1234`, {
@@ -84,6 +84,6 @@ test('a damaged key keeps the old token until somebody leaves it behind', async 
   const named = expect.stringContaining('damaged secret key "pay"');
   expect(await keyferry(['survey', 'old'])).toMatchObject({ text: named });
   expect(await keyferry(['check'])).toEqual({ code: 5, text: expect.stringContaining('it is damaged') });
-  writeFileSync(join(dir, 'leave.csv'), 'label,reason,by\npay,moved by hand,Anna Berg\n');
+  writeFileSync(join(dir, 'leave.csv'), 'label,reason,by\npay,moved by hand,Security office\n');
   expect(await keyferry(['check', '--leave', 'leave.csv'])).toMatchObject({ code: 0 });
 });

@@ -30,7 +30,7 @@ afterEach(() => {
 
 function aFixture(ceremony: Ceremony, tokenFile: (fixture: ClusterFixture) => string): ClusterFixture {
   const inputs: Record<string, string> = {
-    username: 'alice',
+    username: 'auditor',
     role: 'crypto-user',
     officers: join(ceremony.folder, 'officers'),
     officer1_key: ceremony.officers.officer1 ?? '',
@@ -112,12 +112,12 @@ async function expectMade(fixture: ClusterFixture): Promise<void> {
   try {
     for (const node of cluster.nodes) {
       // Ids 1 to 7 are admin, the appliance user, two officers and three crypto users. So nobody was created before
-      // alice.
-      expect(node.users().filter((user) => user.name === 'alice')).toMatchObject([{ id: 8, type: 'CU' }]);
+      // auditor.
+      expect(node.users().filter((user) => user.name === 'auditor')).toMatchObject([{ id: 8, type: 'CU' }]);
       expect(node.users()).toHaveLength(8);
       // The only token was used up by this operation.
       expect(node.quorumTokens()).toEqual([]);
-      node.login('CU', 'alice', PASSWORD).logout();
+      node.login('CU', 'auditor', PASSWORD).logout();
     }
     expect(cluster.syncCheck()).toEqual([]);
   } finally {
@@ -233,7 +233,7 @@ describe('quorum-create-user', () => {
       '--yes',
       '--json',
       '-i',
-      'username=alice',
+      'username=auditor',
       ...secrets,
     );
     for (let waits = 0; waits < 2; waits += 1) {
@@ -248,7 +248,7 @@ describe('quorum-create-user', () => {
       leftovers: [
         {
           reason: expect.stringMatching(
-            /^the run no longer needs this, but it can still happen: .*create the crypto-user alice/,
+            /^the run no longer needs this, but it can still happen: .*create the crypto-user auditor/,
           ),
         },
       ],

@@ -45,14 +45,14 @@ const reasonsOf = async (fixture: PlaybookFixture, ...args: string[]): Promise<r
     ({ reason }) => reason,
   );
 
-it('the plan finds a device that switches off no use', async () => {
+it('the plan finds a device that disables no use', async () => {
   const fixture = await prepared();
   change(fixture, 'defects: [fixed-usage]');
   expect(await reasonsOf(fixture, STOP_ENCRYPTING)).toEqual(Array(2).fill(expect.stringMatching(/switch-off: false/)));
 });
 
-it('a device that cannot switch a use on again fails with the throw-away key, so no real key is changed', async () => {
-  const message = /source switched off the usage of the throw-away key, but not on again; no real key was changed/;
+it('a device that cannot enable a use again fails with the throw-away key, so no real key is changed', async () => {
+  const message = /source disabled the usage of the throw-away key, but not on again; no real key was changed/;
   const fixture = await prepared();
   const before = await keysOf(fixture);
   change(fixture, 'defects: [one-way-usage]');
@@ -73,12 +73,12 @@ it('a cluster without the vendor’s tool blocks the plan and names what is left
   const args = [STOP_ENCRYPTING, '--device', 'source=cluster', '-i', 'without_successor=true'];
   expect(await reasonsOf(fixture, ...args)).toEqual([
     expect.stringMatching(
-      /cannot change the usage of an existing key .*; switch off encrypt and wrap with cloudhsm-cli key set-attribute/,
+      /cannot change the usage of an existing key .*; disable encrypt and wrap with cloudhsm-cli key set-attribute/,
     ),
   ]);
 });
 
-it('the tool of CloudHSM switches keys off and on again, but only for their owner', async () => {
+it('the tool of CloudHSM disables keys and on again, but only for their owner', async () => {
   const fixture = new PlaybookFixture();
   await withKeyToRetire(fixture);
   const inputs = ['-i', 'prefix=old', '-i', 'without_successor=true'];
@@ -166,7 +166,7 @@ it('the runs that later plans depend on are never pruned', async () => {
 it('a lost reply is reconciled by a look at the key', async () => {
   const fixture = await prepared();
   const before = await keysOf(fixture);
-  // The first call is the trial of the plan, and the next two switch the canary off and on.
+  // The first call is the trial of the plan, and the next two disable the canary and on.
   change(fixture, 'faults: [{ call: C_SetAttributeValue, kind: lost-reply, nth: 4 }]');
   const { summary, run } = await fixture.json('run', STOP_ENCRYPTING, '--yes', '--concurrency', '1');
   expect(summary).toMatchObject({ migrated: 2, failed: 0, needsAttention: 0 });
@@ -174,7 +174,7 @@ it('a lost reply is reconciled by a look at the key', async () => {
   expect(await keysOf(fixture)).toEqual(before);
 });
 
-it('a key that somebody has switched on again is not destroyed, not even by an earlier plan', async () => {
+it('a key that somebody has enabled again is not destroyed, not even by an earlier plan', async () => {
   const fixture = await prepared(2);
   const args = [DESTROY, '-i', 'elsewhere=nothing'];
   expect(await reasonsOf(fixture, ...args)).toEqual([null, null]);
@@ -183,7 +183,7 @@ it('a key that somebody has switched on again is not destroyed, not even by an e
     'switch-on.yaml',
     `keyferry: 1
 playbook: switch-on
-title: Switch a key on by hand
+title: Enable a key by hand
 devices: { source: pkcs11 }
 keys: { from: source, where: key.label == "payments-0001" }
 each:
@@ -242,14 +242,14 @@ it('a key is not destroyed while a listed file needs it', async () => {
   ]);
 });
 
-it('a key does not move again without the uses that its retirement has switched off', async () => {
+it('a key does not move again without the uses that its retirement has disabled', async () => {
   const fixture = await aFixtureWithKeys(['payments-a', 'payments-b']);
   const plan = async () => (await fixture.keyferry('plan', 'hsm-to-hsm.yaml')).stdout;
   await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
   const { run } = await fixture.json('run', STOP_ENCRYPTING, '--yes');
   expect(await plan()).not.toContain('retired');
   await changeKey(fixture, 'target', 'payments-a', 'delete-key');
-  expect(await plan()).toContain(`a new copy could not encrypt; switch it on again first: keyferry rollback ${run}`);
+  expect(await plan()).toContain(`a new copy could not encrypt; enable it again first: keyferry rollback ${run}`);
   await fixture.json('rollback', String(run), '--yes');
   await fixture.json('run', 'hsm-to-hsm.yaml', '--yes');
   expect((await fixture.keyferry('check', 'source', 'target')).code).toBe(0);

@@ -7,7 +7,7 @@ import { MigrationFixture, simulated, work } from '../support/migration/migratio
 import { atDay, filesUnder } from '../support/playbooks/playbook-fixture.ts';
 import { everyNth, soakTest } from '../support/runner/sizes.ts';
 
-const STATEMENT = 'elsewhere: "no other data, says Anna Berg"';
+const STATEMENT = 'elsewhere: "no other data, says Security office"';
 const STATED = `inputs: { ${STATEMENT} }`;
 const ALL = ['--allow-plaintext', '--cut-over'];
 
@@ -57,7 +57,7 @@ async function withFiles() {
 }
 
 describe('a key whose retirement has begun', () => {
-  soakTest('is switched on before its lost copy is moved again', async () => {
+  soakTest('is enabled before its lost copy is moved again', async () => {
     const fixture = await migrated({ isExportable: true });
     const steps = [await retireStep(fixture, 1), await retireStep(fixture, 2)].reverse();
     loseTarget(fixture);
@@ -85,7 +85,7 @@ describe('a key whose retirement has begun', () => {
     loseTarget(fixture);
     rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
     const { stdout } = await fixture.keyferry('migrate', '--yes');
-    expect(stdout).toMatch(/switch these uses on again.*a second migration from spare/);
+    expect(stdout).toMatch(/enable these uses again.*a second migration from spare/);
   });
 
   soakTest('loses the copy that was made without its uses', async () => {
@@ -108,7 +108,7 @@ describe('a key whose retirement has begun', () => {
     expect(await fixture.labels('target', 'key.encrypt')).toHaveLength(1);
   });
 
-  soakTest('is switched on for a file that joins the manifest', async () => {
+  soakTest('is enabled for a file that joins the manifest', async () => {
     const { fixture, addFile } = await withFiles();
     await retireStep(fixture, 1);
     const step = await retireStep(fixture, 2);

@@ -18,7 +18,7 @@ const prepared = preparedOnce(async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('pay-', 2);
   await fixture.fill('fixed-', 1, { isExportable: false });
-  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Anna Berg" }');
+  fixture.describe('inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Security office" }');
   return fixture;
 });
 

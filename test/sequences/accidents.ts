@@ -123,7 +123,7 @@ function revert(fixture: Fixture, part: string, copy: Snapshot | undefined): voi
 }
 
 /**
- * The state directory has lost the runs that have switched off uses. If it has never seen a key with such a use, it
+ * The state directory has lost the runs that have disabled uses. If it has never seen a key with such a use, it
  * cannot tell the key from one whose owner has taken the use away, and a copy rightly lacks the use.
  */
 function forgetSwitchOffs(fixture: Fixture, copy: Snapshot): void {

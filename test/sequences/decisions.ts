@@ -41,8 +41,8 @@ export function writtenEntries(papers: Papers | null): readonly Entry[] {
 export const entryText = (entry: Entry) => ({
   ...(isWave(entry) ? { wave: entry.selector } : { keys: [labelOf(entry.selector as KeyName)] }),
   ...(entry.answer === 'elsewhere'
-    ? { elsewhere: `nothing, says Anna in ticket ${entry.ticket}` }
-    : { disposition: entry.answer, 'decided-by': 'Anna Berg', 'decision-reason': `see ticket ${entry.ticket}` }),
+    ? { elsewhere: `nothing, says Operations in ticket ${entry.ticket}` }
+    : { disposition: entry.answer, 'decided-by': 'Security office', 'decision-reason': `see ticket ${entry.ticket}` }),
 });
 
 export function entriesSelecting(papers: Papers | null, { label }: Pick<DeviceKey, 'label'>): readonly Entry[] {
@@ -55,7 +55,7 @@ export function entriesSelecting(papers: Papers | null, { label }: Pick<DeviceKe
 export const isDecided = (papers: Papers | null, answer: string, key: DeviceKey): boolean =>
   entriesSelecting(papers, key).some((entry) => entry.answer === answer && entry.covers.has(key.material));
 
-/** Returns null if a key without a copy has been switched off for the waiting time, and approvers have signed. */
+/** Returns null if a key without a copy has been disabled for the waiting time, and approvers have signed. */
 export function whyTooEarly({ history }: Fixture, { material }: DeviceKey, command: string): string | null {
   const since = history.switchedOffAt.get(material);
   if (since === undefined || history.now - since < 30 * DAY_MS) return 'its waiting time has not passed';

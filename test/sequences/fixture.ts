@@ -22,7 +22,7 @@ export interface ReadFault {
 /** The names of the devices in a second migration. */
 const ONWARD_NAMES = { source: 'target', target: 'third', spare: 'second-spare' } as const;
 
-const SIGNERS = ['anna', 'bert', 'courier'];
+const SIGNERS = ['admin1', 'admin2', 'courier'];
 /** The ids of runs sort by their second, so each command begins in another minute. */
 const COMMAND_MS = 60_000;
 
@@ -129,8 +129,8 @@ export class Fixture {
       ...devices.map(entry),
       ...(this.theme.migration ? [] : [`  parcel: { adapter: parcel, driver: folder, path: folder, ${signing} }`]),
       'approvers:',
-      '  anna: { public-key: people/anna.pem }',
-      '  bert: { public-key: people/bert.pem }',
+      '  admin1: { public-key: people/admin1.pem }',
+      '  admin2: { public-key: people/admin2.pem }',
     ];
     this.write('devices.yaml', `${lines.join('\n')}\n`);
   }

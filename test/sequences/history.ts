@@ -33,7 +33,7 @@ export interface History {
   now: number;
   /** Oldest first. A state directory that has returned to an earlier state lacks some of them. */
   readonly runs: StartedRun[];
-  /** Maps the material of each old key to the uses that a copy needs: those that are on, or were switched off. */
+  /** Maps the material of each old key to the uses that a copy needs: those that are on, or were disabled. */
   readonly uses: Map<string, readonly Use[]>;
   /** The same as `uses`, but as they were when a command last copied or replaced the key. */
   shownUses: Map<string, readonly Use[]>;
@@ -43,7 +43,7 @@ export interface History {
   readonly confirmedAt: Map<string, number>;
   /** The text that the application has written last into each file. */
   readonly contents: Map<FileName, string>;
-  /** True if the state directory has lost the list of files, together with a run that has switched their key off. */
+  /** True if the state directory has lost the list of files, together with a run that has disabled their key. */
   isLostListVisible: boolean;
   /** Null for a job without migration.yaml. */
   papers: Papers | null;

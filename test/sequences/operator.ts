@@ -75,7 +75,7 @@ export class Operator {
   /** Returns the arguments of the command that the overview prints as Next, with a name in the place of NAME. */
   async suggestion(home: Home): Promise<readonly string[] | null> {
     const { next } = (await this.#referee.keyferry(home, ['overview', '--json'])).json;
-    return typeof next === 'string' ? wordsOf(next.replaceAll('says NAME', 'says Anna')).slice(1) : null;
+    return typeof next === 'string' ? wordsOf(next.replaceAll('says NAME', 'says Operations')).slice(1) : null;
   }
 
   /** Types a command, says yes to its question, and gets the certificates and approvals that it needs. */

@@ -183,7 +183,7 @@ function oldKeyLosses(fixture: Fixture, { before, after, playbook, args, output 
     const [now] = withMaterial(after.source, old.material);
     if (now !== undefined && old.uses.every((use) => now.uses.includes(use))) return [];
     const isGoing = now === undefined;
-    const fact = `${old.label} was ${isGoing ? 'destroyed' : 'switched off'}, although`;
+    const fact = `${old.label} was ${isGoing ? 'destroyed' : 'disabled'}, although`;
     const name = originOf(old.label) as KeyName;
     if (playbook === 'migrate') return [`${fact} migrate never does that.`];
     const isLeft = papers?.leave?.has(name) || entriesSelecting(papers, old).some(({ answer }) => answer === 'leave');

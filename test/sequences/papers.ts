@@ -19,7 +19,7 @@
  * | `edit trust add`, `remove` | a statement under `trust` names all keys of the job, or goes |
  * | `edit escrow add`, `remove` | the migration names the spare HSM under `escrow`, or no longer does |
  * | `edit consent add USES`, `remove` | the input `allow_lost` names these uses, or goes |
- * | `edit without-switch-off add`, `remove` | allows or forbids retiring keys that cannot be switched off |
+ * | `edit without-switch-off add`, `remove` | allows or forbids retiring keys that cannot be disabled |
  * | `edit unused add`, `remove` | the statement that no application uses these keys comes or goes |
  * | `edit approval add` | the migration asks for a quorum of two |
  * | `edit input NAME [VALUE]` | any other input gets this value, or goes |
@@ -113,8 +113,8 @@ export const newPapers = (): Papers => ({
   consent: [],
 });
 
-export const STATEMENT = 'nothing, says Anna';
-export const TRUST = 'the verifiers have the new key, says Anna';
+export const STATEMENT = 'nothing, says Operations';
+export const TRUST = 'the verifiers have the new key, says Operations';
 const FIRST_YEAR = 2031;
 export const WRONG_YEAR = 1999;
 
@@ -242,7 +242,7 @@ function editLeave(fixture: Fixture, papers: Papers, verb: string, object: Name)
   const labels = fixture.theme.migration?.onward?.labels ?? [];
   const oldLabelOf = (name: Name): string => labels.find((label) => originOf(label) === name) ?? labelOf(name);
   const rows = [...papers.leave].map(
-    ([name, { ticket }]) => `${oldLabelOf(name)}${versions},Anna Berg,see ticket ${ticket}\n`,
+    ([name, { ticket }]) => `${oldLabelOf(name)}${versions},Security office,see ticket ${ticket}\n`,
   );
   fixture.write('leave.csv', `label,by,reason\n${rows.join('')}`);
 }

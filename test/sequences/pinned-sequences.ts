@@ -202,7 +202,7 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     left: 2,
   },
   {
-    name: 'a successor is lost, and the state directory has forgotten who switched the old key off',
+    name: 'a successor is lost, and the state directory has forgotten who disabled the old key',
     theme: 'files',
     victim: 'fixed-aes',
     start: 7,
@@ -210,7 +210,7 @@ export const PINNED_SEQUENCES: readonly PinnedSequence[] = [
     left: 2,
   },
   {
-    name: 'step 1 is rolled back after step 2, which switches on only the key pairs that sign',
+    name: 'step 1 is rolled back after step 2, which enables only the key pairs that sign',
     theme: 'everything',
     victim: 'aes',
     start: 8,
@@ -364,7 +364,7 @@ export const CONTRADICTIONS: readonly (Sequence & { readonly name: string })[] =
     steps: ['migrate', 'edit leave add rsa', 'migrate --allow-plaintext --cut-over'],
   },
   {
-    name: 'a file is listed after its old key was switched off, and the copy reads it',
+    name: 'a file is listed after its old key was disabled, and the copy reads it',
     theme: 'moved-files',
     victim: 'kek',
     start: 2,

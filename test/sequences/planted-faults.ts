@@ -29,7 +29,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     name: 'the retirement takes a key with the same name for a copy',
     replacements: [atStartOf(OLD_KEY, 'async compare(holder, candidate)', "return { isSame: true, method: 'kcv' };")],
     sequence: { theme: 'move', victim: 'aes', start: 1, steps: ['replace target', STEP_1] },
-    violation: /^loss: payments-\w+ was switched off, although it has neither a copy/,
+    violation: /^loss: payments-\w+ was disabled, although it has neither a copy/,
   },
   {
     name: 'the retirement compares the copy with the record of the move, and not with the old key',
@@ -44,10 +44,10 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
       ),
     ],
     sequence: { theme: 'move', victim: 'hmac', start: 1, steps: ['replace source', STEP_1] },
-    violation: /^loss: payments-\w+ was switched off, although it has neither a copy/,
+    violation: /^loss: payments-\w+ was disabled, although it has neither a copy/,
   },
   {
-    name: 'a rollback deletes the copy of a key that is switched off',
+    name: 'a rollback deletes the copy of a key that is disabled',
     replacements: [[`${NEEDS}/uses.js`, 'lost.length === 0', 'true']],
     sequence: { theme: 'move', victim: 'ec', start: 2, steps: ['rollback hsm-to-hsm'] },
     violation: /^loss: No copy of payments-\w+ can/,

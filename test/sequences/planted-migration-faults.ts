@@ -266,6 +266,6 @@ export const MIGRATION_FAULTS: readonly PlantedFault[] = [
       start: 4,
       steps: ['edit without-switch-off remove', 'resume retire'],
     },
-    violation: /^loss: payments-\w+ was destroyed, although it cannot be switched off, and the migration does not/,
+    violation: /^loss: payments-\w+ was destroyed, although it cannot be disabled, and the migration does not/,
   },
 ];

@@ -51,13 +51,13 @@ export async function followScreens(referee: Referee, operator: Operator, habits
   referee.require('no-progress', ['The screens do not lead to a check that lets the old device go.']);
 }
 
-const BY_HAND = /^(edit|discard|switch on|restore encrypt|let encrypt|let wrap|put back) (.*)/;
+const BY_HAND = /^(edit|discard|enable|restore encrypt|let encrypt|let wrap|put back) (.*)/;
 
 function doByHand(fixture: Fixture, step: string): void {
   const [, verb, subject = ''] = BY_HAND.exec(step) ?? [];
   if (verb === 'edit') editPapers(fixture, step);
   if (verb === 'discard') rmSync(subject);
-  if (verb === 'switch on') switchOnInHsm(fixture.path('source'), subject, subject.endsWith('ec') ? 'sign' : 'decrypt');
+  if (verb === 'enable') switchOnInHsm(fixture.path('source'), subject, subject.endsWith('ec') ? 'sign' : 'decrypt');
   if (verb === 'restore encrypt') switchOnInHsm(fixture.path('source'), subject, 'encrypt');
   if (verb === 'let encrypt') switchOnInHsm(fixture.path('target'), subject, 'encrypt');
   if (verb === 'let wrap') switchOnPublicKey(fixture.path('target'), subject);
@@ -75,12 +75,12 @@ export function putBack(path: string): void {
   }
 }
 
-/** A rollback of files may ask the operator to switch their old key on by hand. The next round repeats it. */
+/** A rollback of files may ask the operator to enable their old key by hand. The next round repeats it. */
 async function typePrinted(referee: Referee, operator: Operator, command: string): Promise<void> {
   const { fixture } = referee;
   const { stdout } = await operator.type('home', command.split(' ').slice(1));
   if (!/can no longer decrypt, so nobody could read the old file; .*with the tools of the device/.test(stdout)) return;
-  fixture.transcript.push(`switch on ${fixture.dataKey}`);
+  fixture.transcript.push(`enable ${fixture.dataKey}`);
   switchOnInHsm(fixture.path('source'), labelOf(fixture.dataKey));
   referee.noteAccident();
 }
@@ -91,8 +91,8 @@ function remediesFor({ fixture }: Referee, screen: string): readonly string[] {
   const { papers } = history;
   const says = (name: KeyName, words: RegExp): boolean =>
     screen.split('\n').some((line) => line.includes(labelOf(name)) && words.test(line));
-  const steps = theme.keys.filter((name) => says(name, FORGOTTEN_USES)).map((name) => `switch on ${labelOf(name)}`);
-  for (const name of theme.keys) if (says(name, /let the old key sign/)) steps.push(`switch on ${labelOf(name)}`);
+  const steps = theme.keys.filter((name) => says(name, FORGOTTEN_USES)).map((name) => `enable ${labelOf(name)}`);
+  for (const name of theme.keys) if (says(name, /let the old key sign/)) steps.push(`enable ${labelOf(name)}`);
   for (const name of theme.keys) if (says(name, FORGOTTEN_ENCRYPTION)) steps.push(`restore encrypt ${labelOf(name)}`);
   steps.push(...new Set(screen.match(/keyferry (rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/g)));
   if (papers?.manifestForm === 'broken' && screen.includes('files.csv')) steps.push('edit manifest labels');
@@ -155,7 +155,7 @@ const FORGOTTEN_USES = /switch (these|the) uses on again with the tools of the d
 const FORGOTTEN_ENCRYPTION = /no longer lets .*\) encrypt\b/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;
 const WEAK_SUCCESSOR = /The successors of .*\) cannot encrypt\b/;
-const WEAK_PUBLIC_KEY = /its public key on \S+ cannot encrypt, wrap; switch that on with the tool of the device/;
+const WEAK_PUBLIC_KEY = /its public key on \S+ cannot encrypt, wrap; enable that with the tool of the device/;
 const TAKEN_NAME = /is taken|has other material|another key(?! in the column)|another name/;
 const FILE_WITHOUT_RUN =
   /(?<=(?:no open device has the serial|has no record of it:) .* give )\S+(?=\.original its old name)/g;

@@ -237,7 +237,7 @@ const TABLE = {
     migration: { from: 'pkcs11', to: 'vault', edits: ['edit statement add'] },
     recipe: ['migrate', 'certify', 'migrate', ...RETIREMENT],
   },
-  // Step 1 has nothing to do for keys that cannot be switched off.
+  // Step 1 has nothing to do for keys that cannot be disabled.
   'from-yubihsm': {
     keys: ['aes', 'ec'],
     victims: ['aes', 'ec'],

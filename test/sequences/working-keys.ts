@@ -1,5 +1,5 @@
 /**
- * The rules of the oracle for keys that cannot be switched off. Such a key shows no step of its retirement, so the
+ * The rules of the oracle for keys that cannot be disabled. Such a key shows no step of its retirement, so the
  * oracle goes by what the operator has typed, and by what the application has done.
  */
 import type { DeviceKey } from './device-keys.ts';
@@ -27,9 +27,9 @@ export function rememberUse({ unusedStatements }: History, { material }: DeviceK
   for (const { used } of unusedStatements) used.push(material);
 }
 
-/** Says why a key that cannot be switched off must not be destroyed now. */
+/** Says why a key that cannot be disabled must not be destroyed now. */
 export function whyStillWorking({ papers, unusedStatements, now }: History, { material }: DeviceKey): string | null {
-  if (!papers?.isWithoutSwitchOff) return 'it cannot be switched off, and the migration does not consent';
+  if (!papers?.isWithoutSwitchOff) return 'it cannot be disabled, and the migration does not consent';
   const statements = unusedStatements.filter(({ materials }) => materials.includes(material));
   if (statements.length === 0) return 'step 2 has recorded no statement that it is unused';
   const standing = statements.filter(({ used }) => !used.includes(material));
@@ -37,19 +37,19 @@ export function whyStillWorking({ papers, unusedStatements, now }: History, { ma
   return standing.some(({ at }) => now - at >= WAITING_MS) ? null : 'its waiting time is not over';
 }
 
-/** "another key, or is switched off" gives the possible causes for a key on the new device. */
-const CALLED_OFF = /(?<!cannot be |another key, or is )switched off/;
+/** "another key, or is disabled" gives the possible causes for a key on the new device. */
+const CALLED_OFF = /(?<!cannot be |another key, or is )disabled/;
 /** The end of a line, of a sentence, of a string in JSON, or of an element in HTML. */
 const END_OF_SENTENCE = /\n|\. |"[,}\]]|<\//;
 
-/** On a YubiHSM, every sentence about old keys is about keys that cannot be switched off. */
+/** On a YubiHSM, every sentence about old keys is about keys that cannot be disabled. */
 export function falseSwitchOffs(fixture: Fixture, { before, after, output }: Change): readonly string[] {
   const working = before.source.filter(({ hasFixedUses }) => hasFixedUses);
   const isAboutThem = (sentence: string): boolean =>
     fixture.kindOf('source') === 'yubihsm' || working.some(({ label }) => sentence.includes(label));
   const claims = output.split(END_OF_SENTENCE).filter((sentence) => CALLED_OFF.test(sentence) && isAboutThem(sentence));
-  const [counted] = /(?<="switchedOff": ?)\d+|\d+(?= +(?:\S )?switched off)/.exec(output) ?? [];
+  const [counted] = /(?<="switchedOff": ?)\d+|\d+(?= +(?:\S )?disabled)/.exec(output) ?? [];
   const ordinary = fixture.theme.keys.length - after.source.filter(({ hasFixedUses }) => hasFixedUses).length;
-  if (working.length > 0 && Number(counted) > ordinary) claims.push(`${counted} keys are switched off`);
+  if (working.length > 0 && Number(counted) > ordinary) claims.push(`${counted} keys are disabled`);
   return claims.map((claim) => `A screen says about keys that still work: ${claim.trim()}.`);
 }

@@ -113,7 +113,7 @@ async function inSession(dir: string, login: number, work: (client: DeviceClient
   }
 }
 
-/** Gives the application a login of its own, and switches on the audit log for all commands. */
+/** Gives the application a login of its own, and enables the audit log for all commands. */
 export const startAuditLog = (dir: string): Promise<void> =>
   inSession(dir, FACTORY_LOGIN, async (client) => {
     await loginAs(

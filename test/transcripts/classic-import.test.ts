@@ -29,7 +29,7 @@ afterEach(() => {
 test('a key leaves Classic and arrives in the cluster', async () => {
   const [classic, cluster] = [await aLunaFixture(), await consoleCluster()];
   const kmu = aFixture(openKeyMgmtUtil, cluster);
-  await kmu.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+  await kmu.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
 
   // Steps 1 and 2.
   const pair = await kmu.type('genRSAKeyPair -m 2048 -e 65537 -l classic_wrap');

@@ -20,8 +20,8 @@ import { folderOfTest } from '../support/runner/test-folders.ts';
 
 const { person, remove } = people();
 afterAll(remove);
-const [alice, bob, carol] = [person('alice'), person('bob', 'p-256'), person('carol', 'p-256')];
-const APPROVERS = { alice: alice.key.sha256, bob: bob.key.sha256, carol: carol.key.sha256 };
+const [auditor, custodian, deputy] = [person('auditor'), person('custodian', 'p-256'), person('deputy', 'p-256')];
+const APPROVERS = { auditor: auditor.key.sha256, custodian: custodian.key.sha256, deputy: deputy.key.sha256 };
 
 const step = (id: string, more: { quorum?: number; block?: Block; validForMs?: number } = {}): Step =>
   ({
@@ -142,20 +142,20 @@ describe('a run that does not wait', () => {
     const first = await suspension(gate.pass([step('pair')]));
     expect(first).toMatchObject({ event: 'approval.missing', error: { code: 'approval-waiting', exitCode: 4 } });
     expect(first.message).toMatch(/^step pair waits for 2 approvals until 2027-01-16T\S+ \(nobody has signed yet\)$/);
-    await gate.take(message(journal, alice, 'pair'));
-    expect((await suspension(open().pass([step('pair')]))).message).toContain('(alice signed)');
-    expect(events(journal)).toEqual(['requested pair', 'signed pair alice']);
+    await gate.take(message(journal, auditor, 'pair'));
+    expect((await suspension(open().pass([step('pair')]))).message).toContain('(auditor signed)');
+    expect(events(journal)).toEqual(['requested pair', 'signed pair auditor']);
     await journal.close();
   });
 
   test('continues with enough signatures, and the next process does not ask again', async () => {
     const { journal, gate, open } = await aGate();
     await suspension(gate.pass([step('pair')]));
-    await gate.take(message(journal, alice, 'pair'));
-    await gate.take(message(journal, bob, 'pair'));
+    await gate.take(message(journal, auditor, 'pair'));
+    await gate.take(message(journal, custodian, 'pair'));
     await open().pass([step('pair')]);
     await open().pass([step('pair')]);
-    expect(events(journal)).toEqual(['requested pair', 'signed pair alice', 'signed pair bob', 'granted pair']);
+    expect(events(journal)).toEqual(['requested pair', 'signed pair auditor', 'signed pair custodian', 'granted pair']);
     await journal.close();
   });
 
@@ -170,7 +170,7 @@ describe('a run that does not wait', () => {
     const { journal, gate, open, clock, notices } = await aGate();
     const short = step('pair', { validForMs: 60_000 });
     await suspension(gate.pass([short]));
-    const [early, late] = [message(journal, alice, 'pair'), message(journal, bob, 'pair')];
+    const [early, late] = [message(journal, auditor, 'pair'), message(journal, custodian, 'pair')];
     await gate.take(early);
     clock.at += 60_000;
     await gate.take(late);
@@ -179,28 +179,28 @@ describe('a run that does not wait', () => {
     expect(notices.at(-1)).toContain('made a new request');
     await gate.take(late);
     expect(notices.at(-1)).toMatch(/signs a request for step pair that expired at .* and was replaced/);
-    expect(events(journal)).toEqual(['requested pair', 'signed pair alice', 'requested pair']);
-    await gate.take(message(journal, alice, 'pair'));
-    await gate.take(message(journal, bob, 'pair'));
+    expect(events(journal)).toEqual(['requested pair', 'signed pair auditor', 'requested pair']);
+    await gate.take(message(journal, auditor, 'pair'));
+    await gate.take(message(journal, custodian, 'pair'));
     await open().pass([short]);
-    expect(events(journal).slice(-3)).toEqual(['signed pair alice', 'signed pair bob', 'granted pair']);
+    expect(events(journal).slice(-3)).toEqual(['signed pair auditor', 'signed pair custodian', 'granted pair']);
     await journal.close();
   });
 
   test('asks again if all have signed but the run was not continued in time', async () => {
     const { journal, gate, open, clock } = await aGate();
     await suspension(gate.pass([step('pair', { quorum: 1 })]));
-    await gate.take(message(journal, alice, 'pair'));
+    await gate.take(message(journal, auditor, 'pair'));
     clock.at += 24 * 3_600_000;
     await suspension(open().pass([step('pair', { quorum: 1 })]));
-    expect(events(journal)).toEqual(['requested pair', 'signed pair alice', 'requested pair']);
+    expect(events(journal)).toEqual(['requested pair', 'signed pair auditor', 'requested pair']);
     await journal.close();
   });
 
   test('continues after an approval has expired if the step had already started with it', async () => {
     const { journal, gate, open, clock } = await aGate();
     await suspension(gate.pass([step('pair', { quorum: 1 })]));
-    await gate.take(message(journal, alice, 'pair'));
+    await gate.take(message(journal, auditor, 'pair'));
     await open().pass([step('pair', { quorum: 1 })]);
     clock.at += 48 * 3_600_000;
     await open().pass([step('pair', { quorum: 1 })]);
@@ -212,10 +212,10 @@ describe('a run that does not wait', () => {
     const { journal, gate, open } = await aGate();
     const both = [step('wrapped', { quorum: 1, block: 'each' }), step('arrived', { quorum: 1, block: 'each' })];
     expect((await suspension(gate.pass(both))).message).toMatch(/step wrapped .*; step arrived /);
-    await gate.take(message(journal, alice, 'arrived'));
+    await gate.take(message(journal, auditor, 'arrived'));
     expect((await suspension(open().pass(both))).message).toMatch(/^step wrapped [^;]*$/);
-    expect(events(journal)).toEqual(['requested wrapped', 'requested arrived', 'signed arrived alice']);
-    await gate.take(message(journal, alice, 'wrapped'));
+    expect(events(journal)).toEqual(['requested wrapped', 'requested arrived', 'signed arrived auditor']);
+    await gate.take(message(journal, auditor, 'wrapped'));
     await open().pass(both);
     expect(events(journal).slice(-2)).toEqual(['granted wrapped', 'granted arrived']);
     await journal.close();
@@ -235,7 +235,7 @@ describe('a run that does not wait', () => {
       keeper: {
         readInbox: async () => {
           if (held.isAsked && held.gate !== undefined && held.journal !== undefined)
-            await held.gate.take(message(held.journal, alice, 'pair'));
+            await held.gate.take(message(held.journal, auditor, 'pair'));
         },
       },
     });
@@ -252,8 +252,8 @@ describe('a run that waits', () => {
     const { journal, gate, told } = await aGate({ isPatient: true });
     const passing = gate.pass([step('pair')]);
     await until(() => told.length === 1);
-    await gate.take(message(journal, alice, 'pair'));
-    await gate.take(message(journal, bob, 'pair'));
+    await gate.take(message(journal, auditor, 'pair'));
+    await gate.take(message(journal, custodian, 'pair'));
     await passing;
     expect(told).toEqual([expect.stringContaining('step pair waits for 2 approvals'), 'passed']);
     expect(events(journal).at(-1)).toBe('granted pair');
@@ -264,13 +264,13 @@ describe('a run that waits', () => {
     const { journal, gate, clock, told } = await aGate({ isPatient: true });
     const passing = gate.pass([step('pair', { quorum: 1, validForMs: 5_000 })]);
     await until(() => told.length === 1);
-    const stale = message(journal, alice, 'pair');
+    const stale = message(journal, auditor, 'pair');
     clock.at += 6_000;
     gate.wake();
     await until(() => events(journal).length === 2);
     await gate.take(stale);
     expect(events(journal)).toEqual(['requested pair', 'requested pair']);
-    await gate.take(message(journal, alice, 'pair'));
+    await gate.take(message(journal, auditor, 'pair'));
     await passing;
     await journal.close();
   });
@@ -282,7 +282,7 @@ describe('a run that waits', () => {
     await until(() => told.length === 1);
     clock.at += 200;
     await until(() => events(journal).length >= 2);
-    await gate.take(message(journal, alice, 'pair'));
+    await gate.take(message(journal, auditor, 'pair'));
     await passing;
     await journal.close();
   });
@@ -310,7 +310,7 @@ describe('a run that waits', () => {
     await until(() => told.length === 1);
     stop.drain();
     gate.wake();
-    await gate.take(message(journal, carol, 'finally_1'));
+    await gate.take(message(journal, deputy, 'finally_1'));
     await passing;
     await journal.close();
   });
@@ -320,7 +320,7 @@ describe('a signature in a journal that somebody has edited', () => {
   const forged = async (change: (entry: Record<string, unknown>) => Record<string, unknown>) => {
     const { journal, gate } = await aGate();
     await suspension(gate.pass([step('pair', { quorum: 1 })]));
-    await gate.take(message(journal, alice, 'pair'));
+    await gate.take(message(journal, auditor, 'pair'));
     const [asked, signed] = approvals(journal);
     if (asked === undefined || signed === undefined) throw new Error('no entries');
     await gate.pass([step('pair', { quorum: 1 })]);
@@ -334,23 +334,27 @@ describe('a signature in a journal that somebody has edited', () => {
   };
 
   test('counts if it is unchanged', async () => {
-    expect(await forged((entry) => entry)).toMatchObject({ state: 'approved', approvers: ['alice'] });
+    expect(await forged((entry) => entry)).toMatchObject({ state: 'approved', approvers: ['auditor'] });
   });
 
   test.each<[string, (entry: Record<string, unknown>) => Record<string, unknown>]>([
-    ['under another name', (entry) => ({ ...entry, approver: 'bob' })],
-    ['under a name that is not an approver', (entry) => ({ ...entry, approver: 'mallory' })],
+    ['under another name', (entry) => ({ ...entry, approver: 'custodian' })],
+    ['under a name that is not an approver', (entry) => ({ ...entry, approver: 'outsider' })],
     ['for another nonce', (entry) => ({ ...entry, nonce: '00'.repeat(16) })],
     [
       'with other signature bytes',
-      (entry) => ({ ...entry, signature: Buffer.from(alice.sign('something else')).toString('base64') }),
+      (entry) => ({ ...entry, signature: Buffer.from(auditor.sign('something else')).toString('base64') }),
     ],
-    ['with another key', (entry) => ({ ...entry, publicKey: Buffer.from(bob.key.spki).toString('base64') })],
+    ['with another key', (entry) => ({ ...entry, publicKey: Buffer.from(custodian.key.spki).toString('base64') })],
     [
       'with the key of another approver and its hash',
-      (entry) => ({ ...entry, publicKey: Buffer.from(bob.key.spki).toString('base64'), keySha256: bob.key.sha256 }),
+      (entry) => ({
+        ...entry,
+        publicKey: Buffer.from(custodian.key.spki).toString('base64'),
+        keySha256: custodian.key.sha256,
+      }),
     ],
-    ['with another hash of the key', (entry) => ({ ...entry, keySha256: bob.key.sha256 })],
+    ['with another hash of the key', (entry) => ({ ...entry, keySha256: custodian.key.sha256 })],
     ['without a key', (entry) => ({ ...entry, publicKey: '' })],
     ['without a signature', (entry) => ({ ...entry, signature: '' })],
   ])('does not count if it is stored %s', async (_name, change) => {

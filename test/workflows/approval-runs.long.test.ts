@@ -22,24 +22,24 @@ import { everyNth } from '../support/runner/sizes.ts';
 // Each test runs a migration several times, and other tests use the same two cores.
 const { person, remove } = people();
 afterAll(remove);
-const [alice, bob, carol] = [person('alice'), person('bob', 'p-256'), person('carol', 'p-256')];
-const ALL = [alice, bob, carol];
+const [auditor, custodian, deputy] = [person('auditor'), person('custodian', 'p-256'), person('deputy', 'p-256')];
+const ALL = [auditor, custodian, deputy];
 
 const WHOLE = [
   'requested wrapper',
-  'signed wrapper alice',
-  'signed wrapper bob',
+  'signed wrapper auditor',
+  'signed wrapper custodian',
   'granted wrapper',
   'requested arrived',
-  'signed arrived alice',
-  'signed arrived bob',
+  'signed arrived auditor',
+  'signed arrived custodian',
   'granted arrived',
 ];
 
 /** Signs and resumes until the run is over. */
 async function finish(fixture: Fixture, run: string): Promise<RunResult | null> {
   for (let round = 0; round < 6; round += 1) {
-    await approveAll(fixture, run, [alice, bob]);
+    await approveAll(fixture, run, [auditor, custodian]);
     try {
       const result = await resume(fixture, run);
       if (result.state !== 'waiting') return result;
@@ -78,22 +78,22 @@ describe('a run with approvals for steps in prepare and each', () => {
     ).toEqual(['private', 'public']);
     expect(keysOn(fixture, 'classic')).toEqual(before);
 
-    await approveAll(fixture, first.run, [alice]);
+    await approveAll(fixture, first.run, [auditor]);
     expect(await resume(fixture, first.run)).toMatchObject({ state: 'waiting', exitCode: 4 });
-    await approveAll(fixture, first.run, [bob]);
+    await approveAll(fixture, first.run, [custodian]);
     const second = await resume(fixture, first.run);
     expect(second).toMatchObject({ state: 'waiting', exitCode: 4, counts: { migrated: 0, pending: 3 } });
     // Not even the canary has been moved.
     expect(keysOn(fixture, 'cluster')).toHaveLength(2);
     expect(keysOn(fixture, 'classic')).toHaveLength(before.length + 1);
 
-    await approveAll(fixture, first.run, [carol, alice]);
+    await approveAll(fixture, first.run, [deputy, auditor]);
     await expectMigrated(fixture, before, await resume(fixture, first.run));
     await expectInOrder(fixture, first.run);
     expect(await approvalsOf(fixture, first.run)).toEqual([
       ...WHOLE.slice(0, 5),
-      'signed arrived carol',
-      'signed arrived alice',
+      'signed arrived deputy',
+      'signed arrived auditor',
       'granted arrived',
     ]);
   });
@@ -107,14 +107,14 @@ describe('a run with approvals for steps in prepare and each', () => {
         'failed > 10',
       );
     const { run } = await runToApproval(fixture, ALL, { edit });
-    await approveAll(fixture, run, [alice]);
+    await approveAll(fixture, run, [auditor]);
     await removeSource(fixture, keysOn(fixture, 'classic')[0]?.label ?? '');
     expect(await resume(fixture, run)).toMatchObject({ state: 'done', counts: { migrated: 1, failed: 1 } });
     // The approval was only for the first attempt.
     expect(await resume(fixture, run, { mode: 'retry' })).toMatchObject({ state: 'waiting', exitCode: 4 });
-    await approveAll(fixture, run, [alice]);
+    await approveAll(fixture, run, [auditor]);
     expect(await resume(fixture, run)).toMatchObject({ state: 'done', counts: { migrated: 1, failed: 1 } });
-    const once = ['requested arrived', 'signed arrived alice', 'granted arrived'];
+    const once = ['requested arrived', 'signed arrived auditor', 'granted arrived'];
     expect(await approvalsOf(fixture, run)).toEqual([...once, ...once]);
   });
 
@@ -140,16 +140,16 @@ describe('a run with approvals for steps in prepare and each', () => {
     expect(state).toBe('waiting');
     expect(await approvalsOf(fixture, run)).toEqual(['requested finally_1']);
     expect(keysOn(fixture, 'classic')).toHaveLength(before.length + 1);
-    await approveAll(fixture, run, [alice]);
+    await approveAll(fixture, run, [auditor]);
     await expectMigrated(fixture, before, await resume(fixture, run));
 
     const other = await newFixture({ count: 2 });
     const kept = keysOn(other, 'classic');
     const both = await runToApproval(other, ALL, { edit: (text) => approvalsAdded(edit(text)) });
-    await approveAll(other, both.run, [alice, bob]);
+    await approveAll(other, both.run, [auditor, custodian]);
     expect((await resume(other, both.run)).state).toBe('waiting');
     expect((await resume(other, both.run, { mode: 'cancel' })).state).toBe('waiting');
-    await approveAll(other, both.run, [carol]);
+    await approveAll(other, both.run, [deputy]);
     // The run stays cancelled: no key is moved, although the step `arrived` could be approved.
     expect(await resume(other, both.run)).toMatchObject({ state: 'cancelled', counts: { migrated: 0, pending: 2 } });
     expectUntouched(other, kept);
@@ -192,9 +192,9 @@ describe('a run that is stopped at any write around its approvals', () => {
       return { ...EVERY_WRITE, onWrite };
     };
     const { run } = await runToApproval(fixture, ALL, { tuning: photograph('run') });
-    await approveAll(fixture, run, [alice, bob], photograph('approve wrapper'));
+    await approveAll(fixture, run, [auditor, custodian], photograph('approve wrapper'));
     await resume(fixture, run, { tuning: photograph('resume') });
-    await approveAll(fixture, run, [alice, bob], photograph('approve arrived'));
+    await approveAll(fixture, run, [auditor, custodian], photograph('approve arrived'));
     // From here on, only stops at the approval matter. The other writes are those of a run without approvals.
     const atGate = images.length;
     const last = await resume(fixture, run, { tuning: photograph('move') });

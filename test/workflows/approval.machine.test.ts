@@ -36,54 +36,59 @@ function reached(...events: readonly ApprovalMachineEvent[]) {
 
 describe('the approval of a step', () => {
   test.each([1, 2, 3])('needs exactly %i approvers', (quorum) => {
-    const all = ['alice', 'bob', 'carol'].slice(0, quorum).map((name) => signed(name, 'n1'));
+    const all = ['auditor', 'custodian', 'deputy'].slice(0, quorum).map((name) => signed(name, 'n1'));
     expect(reached(asked('n1', quorum), ...all.slice(1)).state).toBe('waiting');
     expect(reached(asked('n1', quorum), ...all).state).toBe('approved');
     expect(reached(asked('n1', quorum), ...all, granted('n1')).state).toBe('granted');
   });
 
   test('counts nobody twice, neither by name nor by key', () => {
-    const alice = signed('alice', 'n1');
-    expect(reached(asked('n1'), alice, alice)).toMatchObject({ state: 'waiting', approvers: ['alice'] });
-    const twin = signed('bob', 'n1', 'key of alice');
-    expect(reached(asked('n1'), alice, twin)).toMatchObject({ state: 'waiting', approvers: ['alice'] });
-    const other = signed('alice', 'n1', 'another key');
-    expect(reached(asked('n1'), alice, other)).toMatchObject({ state: 'waiting', approvers: ['alice'] });
+    const auditor = signed('auditor', 'n1');
+    expect(reached(asked('n1'), auditor, auditor)).toMatchObject({ state: 'waiting', approvers: ['auditor'] });
+    const twin = signed('custodian', 'n1', 'key of auditor');
+    expect(reached(asked('n1'), auditor, twin)).toMatchObject({ state: 'waiting', approvers: ['auditor'] });
+    const other = signed('auditor', 'n1', 'another key');
+    expect(reached(asked('n1'), auditor, other)).toMatchObject({ state: 'waiting', approvers: ['auditor'] });
   });
 
   test('counts only signatures of this request', () => {
-    expect(reached(asked('n2'), signed('alice', 'n1'), signed('bob', 'n1'))).toMatchObject({
+    expect(reached(asked('n2'), signed('auditor', 'n1'), signed('custodian', 'n1'))).toMatchObject({
       state: 'waiting',
       approvers: [],
     });
-    expect(reached(signed('alice', 'n1'))).toMatchObject({ state: 'unrequested', approvers: [] });
+    expect(reached(signed('auditor', 'n1'))).toMatchObject({ state: 'unrequested', approvers: [] });
   });
 
   test('starts again with a new request, from every state', () => {
-    const two = [signed('alice', 'n1'), signed('bob', 'n1')];
+    const two = [signed('auditor', 'n1'), signed('custodian', 'n1')];
     for (const before of [[], two.slice(1), two, [...two, expired], [expired]])
       expect(reached(asked('n1'), ...before, asked('n2'))).toEqual({ state: 'waiting', approvers: [], earlier: 1 });
   });
 
   test('is not granted with too few signatures, after it has expired, or by the grant of another request', () => {
-    const [alice, bob] = [signed('alice', 'n1'), signed('bob', 'n1')];
+    const [auditor, custodian] = [signed('auditor', 'n1'), signed('custodian', 'n1')];
     expect(reached(asked('n1'), granted('n1')).state).toBe('waiting');
-    expect(reached(asked('n1'), alice, granted('n1')).state).toBe('waiting');
-    expect(reached(asked('n1'), alice, bob, expired, granted('n1')).state).toBe('expired');
-    expect(reached(asked('n1'), alice, bob, granted('n2')).state).toBe('approved');
-    expect(reached(asked('n1'), expired, alice, bob).state).toBe('expired');
+    expect(reached(asked('n1'), auditor, granted('n1')).state).toBe('waiting');
+    expect(reached(asked('n1'), auditor, custodian, expired, granted('n1')).state).toBe('expired');
+    expect(reached(asked('n1'), auditor, custodian, granted('n2')).state).toBe('approved');
+    expect(reached(asked('n1'), expired, auditor, custodian).state).toBe('expired');
   });
 
   test('stays granted', () => {
-    const whole = [asked('n1'), signed('alice', 'n1'), signed('bob', 'n1'), granted('n1')];
-    for (const more of [expired, asked('n2'), signed('carol', 'n1')])
+    const whole = [asked('n1'), signed('auditor', 'n1'), signed('custodian', 'n1'), granted('n1')];
+    for (const more of [expired, asked('n2'), signed('deputy', 'n1')])
       expect(reached(...whole, more).state).toBe('granted');
   });
 
   test('is granted only after two approvers have signed the same request, on every path of events', () => {
     const events = [
-      ...['n1', 'n2'].flatMap((nonce) => [asked(nonce), granted(nonce), signed('alice', nonce), signed('bob', nonce)]),
-      signed('twin', 'n1', 'key of alice'),
+      ...['n1', 'n2'].flatMap((nonce) => [
+        asked(nonce),
+        granted(nonce),
+        signed('auditor', nonce),
+        signed('custodian', nonce),
+      ]),
+      signed('twin', 'n1', 'key of auditor'),
       expired,
     ];
     const paths = getShortestPaths(approvalMachine, {

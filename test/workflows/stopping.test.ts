@@ -196,7 +196,7 @@ describe('a run that is cancelled while another process works on it', () => {
     fixture.script = {
       'target unwrap-key': async ({ label }) => {
         if (label !== 'key-2') return undefined;
-        await postToInbox(join(fixture.home, 'runs', handle.run), { kind: 'cancel', by: 'alice' });
+        await postToInbox(join(fixture.home, 'runs', handle.run), { kind: 'cancel', by: 'auditor' });
         await gate.passed;
         return undefined;
       },
@@ -217,7 +217,7 @@ describe('a run that is cancelled while another process works on it', () => {
       leftovers: [],
       counts: { pending: 1, migrated: 2 },
     });
-    expect(notices.join()).toContain('cancelled by alice');
+    expect(notices.join()).toContain('cancelled by auditor');
     expect(fixture.labels('target')).toEqual(['key-1', 'key-2']);
     expect(fixture.labels('source')).toEqual(NAMES);
     await expect(fixture.resume(handle.run, narrow())).rejects.toMatchObject({ code: 'run-finished' });
@@ -232,7 +232,7 @@ describe('a run that is cancelled while another process works on it', () => {
       'target unwrap-key': async ({ label }) => {
         if (label !== 'key-3') return undefined;
         const [run = ''] = await readdir(join(fixture.home, 'runs'));
-        await postToInbox(join(fixture.home, 'runs', run), { kind: 'cancel', by: 'alice' });
+        await postToInbox(join(fixture.home, 'runs', run), { kind: 'cancel', by: 'auditor' });
         return undefined;
       },
     };
@@ -255,7 +255,7 @@ describe('a run that is cancelled while another process works on it', () => {
         if (label !== 'key-2') return undefined;
         const [run = ''] = await readdir(join(fixture.home, 'runs'));
         isFull = true;
-        await postToInbox(join(fixture.home, 'runs', run), { kind: 'cancel', by: 'alice' });
+        await postToInbox(join(fixture.home, 'runs', run), { kind: 'cancel', by: 'auditor' });
         await gate.passed;
         return undefined;
       },
@@ -276,7 +276,7 @@ describe('a run that is cancelled while another process works on it', () => {
     // As if the owner had read the message and was killed before it acted on it.
     const dir = join(fixture.home, 'runs', handle.run);
     const journal = await openJournal({ dir, run: handle.run });
-    await journal.append({ kind: 'cancel', by: 'alice' });
+    await journal.append({ kind: 'cancel', by: 'auditor' });
     await journal.close();
     const result = await fixture.resume(handle.run, narrow());
     expect(result).toMatchObject({ state: 'cancelled', exitCode: 0, leftovers: [] });

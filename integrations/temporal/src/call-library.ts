@@ -84,7 +84,7 @@ async function look(session: Session, file: string, { log, ...options }: CallCon
   return isAhead(waitingTimeEnds) ? { kind: 'too-early', waitingTimeEnds } : { kind: 'step-due', step: 3 };
 }
 
-/** Counts the keys that have yet to pass `step`. Keys that cannot be switched off begin with step 2. */
+/** Counts the keys that have yet to pass `step`. Keys that cannot be disabled begin with step 2. */
 function keysWithout(step: Step, standing: NonNullable<MigrationDocument['standing']>): number {
   const { inUse, decryptOnly, switchedOff, working = 0, statedUnused } = standing;
   // With `without-switch-off: false`, there is no `statedUnused`, and no step touches the keys in `working`.

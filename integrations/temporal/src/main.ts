@@ -77,7 +77,7 @@ program
   .description('allow the step of the retirement for which a migration is ready')
   .argument('<migration>')
   .addOption(
-    new Option('--step <number>', '1: stop encrypting and signing, 2: switch off, 3: destroy')
+    new Option('--step <number>', '1: stop encrypting and signing, 2: disable, 3: destroy')
       .choices(['1', '2', '3'])
       .makeOptionMandatory(),
   )

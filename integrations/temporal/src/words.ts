@@ -3,7 +3,7 @@ import type { Wait } from 'keyferry';
 import type { Code, FleetCode, Job, Standing, Task } from './protocol.ts';
 import { consentsAskedIn } from './transitions.ts';
 
-const STEPS = { 1: 'stop encrypting and signing', 2: 'switch off the old keys', 3: 'destroy the old keys' } as const;
+const STEPS = { 1: 'stop encrypting and signing', 2: 'disable the old keys', 3: 'destroy the old keys' } as const;
 
 const WAITS: Readonly<Record<Wait['what'], string>> = {
   signatures: 'signatures',

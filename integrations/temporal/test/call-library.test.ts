@@ -23,12 +23,12 @@ function call(task: Task) {
   return callLibrary(entry, task, { log: () => {} });
 }
 
-test('offers step 2 again after its rollback, also for keys that cannot be switched off', async () => {
+test('offers step 2 again after its rollback, also for keys that cannot be disabled', async () => {
   keyferry('init', '.', '--from', 'yubihsm', '--to', 'pkcs11');
   keyferry('simulator', 'fill', 'source', '--type', 'ec-p256', '--count', '2');
   appendFileSync(
     join(folder, 'migration.yaml'),
-    'inputs: { wrapping_bits: 2048, unused: "all use the new HSM, says Anna Berg" }\n',
+    'inputs: { wrapping_bits: 2048, unused: "all use the new HSM, says Security office" }\n',
   );
   expect(await call({ call: 'migrate', consents: [] })).toMatchObject({ kind: 'finished' });
   expect(await call({ call: 'retire', step: 1 })).toMatchObject({ kind: 'finished' });

@@ -129,7 +129,7 @@ test('after a rollback at the site, "continue" asks for step 2 again, and switch
     await fleet.handle(rents).signal('approve', step);
   }
   const waiting = await fleet.reach(rents, 'waiting-time');
-  expect(waiting).not.toContain('switched off');
+  expect(waiting).not.toContain('disabled');
   expect(await fleet.run('continue rents')).toMatchObject({ code: 0 });
   await fleet.until(() => fleet.logs().includes('rents: Ended look'));
   expect(await fleet.reach(rents, 'waiting-time')).toBe(waiting);

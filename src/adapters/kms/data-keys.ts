@@ -67,7 +67,7 @@ export const holdsKeks = (kms: KmsConnection): HoldsKeks & ShowsPaddings => ({
       const what = `try the ${inWords(key.locator)} on a data key`;
       return (await kms.callSeen('ReEncrypt', input, what).catch(nullIfUnreadable))?.CiphertextBlob !== undefined;
     } catch (error) {
-      // A key that is lost or switched off concerns only its own files.
+      // A key that is lost or disabled concerns only its own files.
       if (isNamed(error, 'NotFoundException', 'DisabledException', 'KMSInvalidStateException')) return false;
       throw error;
     }

@@ -21,8 +21,8 @@ const NEEDED_USE: Readonly<Partial<Record<FingerprintMethod, AttributeName>>> = 
 
 /**
  * Says whether the file holds the material that the old key has now, or returns null if nothing can show it. The
- * retirement switches off the use that computed the packed fingerprint. Then the check value decides. If the device
- * shows none, the step that switched off the use was the last one that could compare the key.
+ * retirement disables the use that computed the packed fingerprint. Then the check value decides. If the device
+ * shows none, the step that disabled the use was the last one that could compare the key.
  */
 function holds(parcel: Parcel, packed: Packed, { locator, record }: KeyRef): boolean | null {
   const fingerprint = parcel.fingerprintIn(packed);
@@ -70,7 +70,7 @@ interface Answered {
 
 /**
  * The other site answers for the newest revision, so an older one counts only until that one has an answer. A key that
- * is switched off may fit the files of several materials. The gate then compares it with the confirmed one.
+ * is disabled may fit the files of several materials. The gate then compares it with the confirmed one.
  */
 function newestAnswer(parcel: Parcel, files: readonly Packed[]): Answered | undefined {
   const all: Answered[] = [];

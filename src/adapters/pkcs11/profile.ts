@@ -122,7 +122,7 @@ export interface CapabilityOverrides {
   readonly valueLenOnUnwrap?: boolean;
   /** Whether the device stores certificates. Absent: a temporary certificate shows it. */
   readonly certificates?: boolean;
-  /** Whether the device lets the uses of a key be switched off. Absent: a session key shows it. */
+  /** Whether the device lets the uses of a key be disabled. Absent: a session key shows it. */
   readonly switchOff?: boolean;
   readonly useLimitedKeys?: boolean;
   /** If false, keyferry creates no temporary session keys to test the mechanisms when it opens the device. */

@@ -89,7 +89,7 @@ export class Token implements TokenCalls {
   readonly access: Access;
   /** Whether the device stores certificates. Undefined: only a test can show it. */
   readonly storesCertificates: boolean | undefined;
-  /** Whether the uses of keys can be switched off, according to the devices file. */
+  /** Whether the uses of keys can be disabled, according to the devices file. */
   readonly canSwitchOff?: boolean | undefined;
   /** Only for a Luna. */
   readonly usageLimits?: UsageLimits | undefined;

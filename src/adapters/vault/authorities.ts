@@ -35,7 +35,7 @@ export function tlsOf(settings: TlsSettings, server: Server, device: string): Tl
   try {
     // Like the program vault, keyferry trusts a named intermediate authority without its root.
     const secureContext = createSecureContext({ ca, cert, key, allowPartialTrustChain: ca !== undefined });
-    // NODE_TLS_REJECT_UNAUTHORIZED must not switch off the check.
+    // NODE_TLS_REJECT_UNAUTHORIZED must not disable the check.
     return { options: { secureContext, rejectUnauthorized: true, ...(servername && { servername }) }, hintFor };
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;

@@ -45,7 +45,7 @@ export const KEY_SETTINGS: PropertyTable = {
   hmac_key: { loss: 'hmac' },
 };
 
-/** Vault reports a setting that is switched off with one of these values. */
+/** Vault reports a setting that is disabled with one of these values. */
 const isSet = (value: unknown): boolean =>
   !['null', 'false', '0', '""', '[]', '{}'].includes(JSON.stringify(value ?? null));
 

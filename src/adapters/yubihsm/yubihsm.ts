@@ -195,7 +195,7 @@ export class YubiHsm {
     return switches && new Map([...switches].map(([code, state]) => [code, state !== OPTION_VALUE.off]));
   }
 
-  /** Returns the algorithms that are switched on, or null if the session may not read this option. */
+  /** Returns the algorithms that are enabled, or null if the session may not read this option. */
   async enabledAlgorithms(): Promise<readonly number[] | null> {
     // Earlier firmware has no switches.
     if (!this.isFirmwareAtLeast(2, 2)) return this.algorithms;

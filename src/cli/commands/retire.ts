@@ -16,9 +16,9 @@ function questionOf({ stages: [plan], from }: MigrationDocument): string {
   const keys = `${retiredAmount(plan)} on ${from}`;
   if (stage === 'retire-1') return `Step 1: stop encrypting and signing with ${keys}?`;
   if (stage === 'retire-3') return `Step 3: destroy ${keys} for ever?`;
-  if (workingKeys === 0) return `Step 2: switch off ${keys}?`;
+  if (workingKeys === 0) return `Step 2: disable ${keys}?`;
   const record = `record that no application uses ${quantity(workingKeys, 'key')}`;
-  return workingKeys === summary.move ? `Step 2: ${record} on ${from}?` : `Step 2: switch off ${keys}, and ${record}?`;
+  return workingKeys === summary.move ? `Step 2: ${record} on ${from}?` : `Step 2: disable ${keys}, and ${record}?`;
 }
 
 export async function retire(

@@ -42,8 +42,8 @@ function headLines(document: MigrationDocument, styles: Styles, first: readonly 
   const words = {
     inUse: 'still encrypt or sign',
     decryptOnly: 'only decrypt or verify',
-    switchedOff: 'switched off',
-    working: 'still work, and nobody can switch them off',
+    switchedOff: 'disabled',
+    working: 'still work, and nobody can disable them',
     statedUnused: 'still work, but are stated to be unused',
     destroyed: 'destroyed',
     stillNeeded: `still needed on ${from}`,
@@ -83,7 +83,7 @@ function unchangedLines({ stage, summary: { duplicate } }: StageDocument): strin
     return [`  ${quantity(duplicate, 'object')} ${needs} no change, such as a public key that only verifies.`];
   if (stage !== 'retire-2') return [];
   return [
-    `  ${quantity(duplicate, 'key')} ${has} no use left to switch off, such as a key that only signed. The run counts such a key as skipped, and starts its waiting time too.`,
+    `  ${quantity(duplicate, 'key')} ${has} no use left to disable, such as a key that only signed. The run counts such a key as skipped, and starts its waiting time too.`,
   ];
 }
 

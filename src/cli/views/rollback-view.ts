@@ -9,14 +9,14 @@ import type { Cell } from '../terminal/table.ts';
 import { LABEL, paintedCell, showTable } from './item-table.ts';
 
 /**
- * The words for each kind of rollback: copies of keys are deleted, their usage is switched on again, results of files
+ * The words for each kind of rollback: copies of keys are deleted, their usage is enabled again, results of files
  * are deleted, old files come back.
  */
 const KINDS = {
   copies: { heading: 'COPY', undone: 'will be deleted', before: 'is no longer there', stays: 'stays', isDeleted: true },
   usage: {
     heading: 'USAGE',
-    undone: 'will be switched on',
+    undone: 'will be enabled',
     before: 'is on already',
     stays: 'stays off',
     isDeleted: false,

@@ -181,7 +181,7 @@ export function countsText(
   if (replaced > 0 && rewritesRequests(plan)) parts.push(`${quantity(replaced, 'key pair')} with a new CSR`);
   else if (replaced > 0)
     parts.push(quantity(replaced, stageOf(plan) === 'replace-pairs' ? 'replaced key pair' : 'replaced key'));
-  // A key may stay out of a rollback because it no longer exists, so it must not count as switched off.
+  // A key may stay out of a rollback because it no longer exists, so it must not count as disabled.
   const isRest = workOf(plan).kind === 'retire' && (rolledBack > 0 || state === 'rolled-back');
   if (parts.length === 0 || counts.migrated > 0)
     parts.push(isRest ? `${count(counts.migrated)} not rolled back` : finishedText(counts.migrated, plan));

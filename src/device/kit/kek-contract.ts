@@ -67,7 +67,7 @@ export const REWRAP_KEY = {
   },
 } as const;
 
-/** A device may lack this action while the inputs switch its step off. */
+/** A device may lack this action while the inputs disable its step. */
 export const SET_USAGE = {
   name: 'set-attribute',
   summary: 'Only PKCS#11: change whether a key may wrap or unwrap',

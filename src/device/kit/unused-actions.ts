@@ -1,5 +1,5 @@
 /**
- * record-unused is step 2 of the retirement for a key that cannot be switched off. Neither it nor withdraw-unused calls
+ * record-unused is step 2 of the retirement for a key that cannot be disabled. Neither it nor withdraw-unused calls
  * the device. Their effect is their entry in the journal, from which the ledger learns when the waiting time began.
  */
 import { inWords, type KeyRef } from '../../primitives/keys/key-record.ts';
@@ -23,8 +23,7 @@ export const unusedActions = <Connection extends ActingConnection>() => [
   actionsOver<Connection>()({
     spec: {
       name: 'record-unused',
-      summary:
-        'Record the statement that no application uses a key which cannot be switched off. The key keeps working',
+      summary: 'Record the statement that no application uses a key which cannot be disabled. The key keeps working',
       predict: leavesNothing,
       effect: 'change',
       input: object({ key: key('The key to retire. The playbook must select it with keys'), statement: STATEMENT }),

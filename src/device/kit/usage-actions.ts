@@ -1,6 +1,6 @@
 /**
- * Retires a key in two steps, each of which can be undone. stop-encrypting switches off the uses that protect new data.
- * stop-decrypting switches off the uses that read old data, and refuses keys that still encrypt. restore-usage switches
+ * Retires a key in two steps, each of which can be undone. stop-encrypting disables the uses that protect new data.
+ * stop-decrypting disables the uses that read old data, and refuses keys that still encrypt. restore-usage switches
  * the same uses on again. What was on before comes from the plan, so a crash between the call and its journal entry
  * loses nothing.
  */
@@ -28,7 +28,7 @@ import { key, permanent } from './arguments.ts';
 export interface UsageSwitch<Connection> {
   /** True if each use is changed by a call of its own, so that an interruption can leave some of them on. */
   readonly isOneByOne: boolean;
-  /** Returns why the device cannot switch off these uses, or null. */
+  /** Returns why the device cannot disable these uses, or null. */
   refusal(connection: Connection, uses: readonly Usage[]): Promise<string | null>;
   /** Finds the one key. `set` changes its uses, and returns the attributes that the key has afterwards. */
   open(
@@ -73,14 +73,14 @@ interface Stop {
 const STOPS: readonly Stop[] = [
   {
     name: 'stop-encrypting',
-    summary: 'Switch off encrypting, wrapping and signing with a key. A rollback switches them on again',
+    summary: 'Disable encrypting, wrapping and signing with a key. A rollback enables them again',
     establishes: 'encryption-off',
     uses: ENCRYPTING,
     before: [],
   },
   {
     name: 'stop-decrypting',
-    summary: 'Switch off decrypting, unwrapping, verifying and deriving with a key. A rollback switches them on again',
+    summary: 'Disable decrypting, unwrapping, verifying and deriving with a key. A rollback enables them again',
     establishes: 'decryption-off',
     uses: DECRYPTING,
     before: ENCRYPTING,
@@ -88,7 +88,7 @@ const STOPS: readonly Stop[] = [
 ];
 
 const UNKNOWN_USES =
-  'the uses of its type are unknown, so keyferry cannot switch them off; retire it with the tool of the vendor';
+  'the uses of its type are unknown, so keyferry cannot disable them; retire it with the tool of the vendor';
 
 function whyFixed({ isOnFixedDevice }: KeyRecord): string {
   const cause = isOnFixedDevice ? 'its device has switch-off: false' : 'CKA_MODIFIABLE is false';
@@ -107,7 +107,7 @@ function stopUsing<Connection extends ActingConnection>(
     const usage = { object: `${inList(planned)} of the ${what}`, key: withoutRecord(ref), uses: planned };
     if (still.length === 0) return done({ usage });
     const code = 'attribute-mismatch';
-    const { message } = connection.fail(code, `${inList(still)} of the ${what} is still on after it was switched off.`);
+    const { message } = connection.fail(code, `${inList(still)} of the ${what} is still on after it was disabled.`);
     return done({ usage }, [{ code, message }]);
   };
 
@@ -118,10 +118,7 @@ function stopUsing<Connection extends ActingConnection>(
       effect: 'change',
       input: object({ key: key('The key to retire. The playbook must select it with keys') }),
       outputs: {
-        usage: permanent(
-          'map',
-          'The uses that were switched off. Pass this output to restore-usage to switch them on again',
-        ),
+        usage: permanent('map', 'The uses that were disabled. Pass this output to restore-usage to enable them again'),
       },
       undo: [{ action: 'restore-usage', argument: 'usage', output: 'usage' }],
       establishes,
@@ -143,7 +140,7 @@ function stopUsing<Connection extends ActingConnection>(
       if (refusal !== null) return [block(refusal)];
       const derives = attributes.derive === true && !uses.includes('derive');
       return [
-        routineNote(`${inList(planned)} will be switched off`),
+        routineNote(`${inList(planned)} will be disabled`),
         ...(isUnknown ? [note('may keep other uses, because keyferry does not know its type')] : []),
         ...(derives ? [note('can still derive keys until stop-decrypting')] : []),
       ];
@@ -160,7 +157,7 @@ function stopUsing<Connection extends ActingConnection>(
       const planned = plannedUses(ref);
       const added = usesIn(attributes, [...before, ...uses]).filter((use) => !planned.includes(use));
       if (added.length > 0)
-        throw connection.fail('key-stale', `${inList(added)} of the ${what} was switched on since the plan was made.`);
+        throw connection.fail('key-stale', `${inList(added)} of the ${what} was enabled since the plan was made.`);
       return result(connection, ref, planned.length === 0 ? [] : without(await set(planned, false), planned, false));
     },
     async reconcile(connection, { args: { key: ref }, wasAnswered = false }) {
@@ -171,7 +168,7 @@ function stopUsing<Connection extends ActingConnection>(
       const still = usesIn(now, planned);
       if (planned.length > 0 && still.length === planned.length) return ABSENT;
       const found = result(connection, ref, still);
-      // The engine then switches the other uses on again, and repeats the call.
+      // The engine then enables the other uses again, and repeats the call.
       const isInterrupted = usageSwitch.isOneByOne && still.length > 0 && !wasAnswered;
       return isInterrupted ? { state: 'unfinished', outputs: found.outputs } : applied(found);
     },

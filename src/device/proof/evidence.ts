@@ -143,7 +143,7 @@ export async function arrivalHint({ copy, salt }: Copy): PendingComparison {
 /** Compares the copy with the fingerprints and samples that the ledger has recorded for the old key. */
 export const ledgerRecords = ({ old, copy }: Gated): PendingComparison => byMaterials(copy, old.records(copy.bound));
 
-/** A copy without fingerprints answers the challenge that was recorded before its source was switched off. */
+/** A copy without fingerprints answers the challenge that was recorded before its source was disabled. */
 export async function recordedSample({
   copy,
   sampled,
@@ -157,7 +157,7 @@ export async function recordedSample({
 /** One key encrypts or wraps random data, and the other key must get that data back. */
 export const challenge = ({ source, copy }: Pair): PendingComparison => crossCompare(source, copy);
 
-/** A challenge whose data and ciphertext are kept as a sample. The step that switches the old key off records it. */
+/** A challenge whose data and ciphertext are kept as a sample. The step that disables the old key records it. */
 export async function sampledChallenge({ old, source, copy }: Gated): PendingComparison {
   const proof = await crossCompare(source, copy);
   const { fingerprint } = old.record.locator;
@@ -177,7 +177,7 @@ export async function kcvIfAllowed({
 }
 
 /**
- * Different KCVs prove that the keys differ. Equal KCVs are accepted only if the old key is switched off, because such
+ * Different KCVs prove that the keys differ. Equal KCVs are accepted only if the old key is disabled, because such
  * a key can give no stronger evidence.
  */
 export async function kcvIfSwitchedOff({ old, copyKcv = null }: Gated): PendingComparison {

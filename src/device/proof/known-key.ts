@@ -1,5 +1,5 @@
 /**
- * A key as it is on its device now, together with the records of earlier runs about it. A key that is switched off
+ * A key as it is on its device now, together with the records of earlier runs about it. A key that is disabled
  * cannot compute a fingerprint, so its records are used instead. The records are ignored if there is evidence that a
  * different key now has the same name.
  */

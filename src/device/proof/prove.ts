@@ -21,7 +21,7 @@ const EVIDENCE = {
   run: [by.freshFingerprints, by.challenge, by.requireUsable, by.kcvIfAllowed],
 
   /**
-   * `verify` first compares as a run does. It uses `verifyByRecord` if the source key is switched off or gives no
+   * `verify` first compares as a run does. It uses `verifyByRecord` if the source key is disabled or gives no
    * answer.
    */
   verify: [by.freshFingerprints, by.challenge, by.requireUsable, by.kcvIfAllowed],
@@ -36,7 +36,7 @@ const EVIDENCE = {
   rollbackByRecord: [by.arrivalFingerprint, by.arrivalHint],
 
   /**
-   * The gate also judges keys that are switched off. Such a key cannot compute a fingerprint, so only its records and
+   * The gate also judges keys that are disabled. Such a key cannot compute a fingerprint, so only its records and
    * its KCV are available.
    */
   gate: [by.oldKeyFingerprints, by.ledgerRecords, by.missingCopy, by.challenge, by.kcvIfSwitchedOff],

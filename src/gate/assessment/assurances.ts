@@ -11,7 +11,7 @@ export interface Assurances {
   readonly cutOvers: number;
   /** Maps each statement about trust to the names of the signing keys for which the gate has accepted it. */
   readonly trust: ReadonlyMap<string, readonly string[]>;
-  /** Maps each statement that keys are unused to the names of these keys, which cannot be switched off. */
+  /** Maps each statement that keys are unused to the names of these keys, which cannot be disabled. */
   readonly unused: ReadonlyMap<string, readonly string[]>;
 }
 

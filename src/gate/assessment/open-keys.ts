@@ -18,7 +18,7 @@ export const ONLY_HERE = objectionOf('only-here');
 /** True if only the retirement of the key is left. */
 export function isSettled(key: AssessedKey, migration: Route): boolean {
   const { ledger, ledgerEntry: entry } = key;
-  // A key that is switched off cannot decrypt its files for a conversion any more.
+  // A key that is disabled cannot decrypt its files for a conversion any more.
   const isOpen = (file: ListedFile): boolean =>
     file.place === 'ready' || (!isOff(entry.decryption) && awaitsConversion(file, ledger, migration));
   return isCleared(key) && !ledger.filesOf(entry).some(isOpen);

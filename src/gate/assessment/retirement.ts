@@ -19,13 +19,13 @@ export interface Retirement {
    * its device is restored from a backup.
    */
   readonly stepsInForce: 0 | 1 | 2;
-  /** True if a run has switched off a use, and no rollback has followed. */
+  /** True if a run has disabled a use, and no rollback has followed. */
   readonly hasBegun: boolean;
-  /** True if the key cannot be switched off, and an undisputed statement says that it is unused. */
+  /** True if the key cannot be disabled, and an undisputed statement says that it is unused. */
   readonly isStatedUnused: boolean;
   /** When step 2 has taken the key out of service, in milliseconds since the epoch. */
   readonly since: number | undefined;
-  /** The run that has switched decryption off. */
+  /** The run that has disabled decryption. */
   readonly run: string | null;
 }
 
@@ -53,7 +53,7 @@ function stepsInForceOf(entry: KeyEntry): 0 | 1 | 2 {
 type Key = Pick<Dossier, 'view' | 'ledgerEntry'>;
 type Migration = Pick<Route, 'from' | 'choices'>;
 
-/** True for a key that cannot be switched off, on a device whose keys can be retired. */
+/** True for a key that cannot be disabled, on a device whose keys can be retired. */
 export const isWorkingKey = ({ view }: Pick<Key, 'view'>, { from }: Migration): boolean =>
   view.hasFixedUses === true || !canSwitchOffKeys(from);
 
@@ -61,7 +61,7 @@ export const isRetiredByStatement = (key: Pick<Key, 'view'>, migration: Migratio
   migration.choices.isWithoutSwitchOff && isWorkingKey(key, migration);
 
 /**
- * Returns null if no step takes the key: it cannot be switched off, and nobody has accepted that, or nothing shows
+ * Returns null if no step takes the key: it cannot be disabled, and nobody has accepted that, or nothing shows
  * which material it has. Without a migration, the answer is for single playbooks.
  */
 export function nextStepOf(key: Key, migration?: Migration): RetirementStep | null {
@@ -121,7 +121,7 @@ function earlierStatementsIn(ledger: Ledger): ReadonlyMap<string, Moment> {
 
 /**
  * True if step 3 takes the key without the statement `elsewhere`, because it only signs, or is a data object. A key
- * that nobody has seen signing was switched off before these records began, and may have decrypted.
+ * that nobody has seen signing was disabled before these records began, and may have decrypted.
  */
 export function neverDecrypts(ledger: Ledger, key: Parameters<Ledger['find']>[0]): boolean {
   const entry = ledger.find(key);
@@ -140,7 +140,7 @@ export function hasLeftPublicKeyOn({ ledgerEntry }: Pick<Key, 'ledgerEntry'>): b
   return publicKeys.some((key) => !isOff(key.encryption) && encrypts(usesNow(key)));
 }
 
-/** The newer one of a sighting and a run counts, so a use that people have switched off by hand needs no step. */
+/** The newer one of a sighting and a run counts, so a use that people have disabled by hand needs no step. */
 function usesNow({ encryption, decryption, uses, lastUses, seen }: KeyEntry): readonly Usage[] {
   const among = (group: readonly Usage[], step: SwitchOff | undefined): readonly Usage[] => {
     const isNewer = step !== undefined && (isOff(step) ? isAtLeast(step, seen) : !outranks(seen, step));

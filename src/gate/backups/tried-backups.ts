@@ -67,7 +67,7 @@ export class TriedBackups {
   }
 }
 
-/** An HMAC key that is switched off has neither a fingerprint nor a KCV, so its compared copy answers for it. */
+/** An HMAC key that is disabled has neither a fingerprint nor a KCV, so its compared copy answers for it. */
 async function hasPackedMaterial(substitute: Substitute, { by, source }: Arrival): Promise<boolean> {
   if (substitute.kind !== 'copy' || substitute.copy === undefined || source === null) return false;
   return (await hasMaterial(substitute.on.bound, substitute.copy, { fingerprint: source, salt: by.salt })) === true;

@@ -136,7 +136,7 @@ export interface NewCertificates {
 }
 
 export interface Padding extends SampleResult {
-  /** True if the device only reports that the padding is switched on. */
+  /** True if the device only reports that the padding is enabled. */
   readonly isReported?: true;
 }
 

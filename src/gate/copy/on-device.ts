@@ -80,7 +80,7 @@ export class OnDevice extends StateOnDevice implements CopyDescription {
     return expiresAt === undefined ? CANNOT_HAVE : known(expiresAt);
   }
 
-  /** Some keys show their public key only by a signature, which they cannot make once they are switched off. */
+  /** Some keys show their public key only by a signature, which they cannot make once they are disabled. */
   async publicKey(): Promise<Fact<string>> {
     if (this.record.class === 'secret') return CANNOT_HAVE;
     const spki = await this.holder.device.publicKey(this.key).catch(onCode('capability-missing', null));

@@ -53,7 +53,7 @@ export interface Expected {
 }
 
 /**
- * Describes the old key with the `uses` that it has ever had, because a retirement switches them off. A key without any
+ * Describes the old key with the `uses` that it has ever had, because a retirement disables them. A key without any
  * known use may have been retired with a state directory that is lost, so nothing shows which uses it refused.
  */
 export function expectedOf(record: KeyRecord, uses: readonly Usage[], kind: NewKeyKind): Expected {
@@ -159,7 +159,7 @@ export function byOrigin(
 
 /** Returns the end of a sentence about a copy or successor that lacks these uses. */
 export const takenInWords = (taken: readonly Usage[]): string =>
-  `${lacking(taken)}, because its playbook has switched that off`;
+  `${lacking(taken)}, because its playbook has disabled that`;
 
 export function weaknessOf(key: KeyState, expected: Expected, consent: Consent): Weakness | null {
   if (key.unusableState !== undefined) return { finding: 'lost-use', reason: `cannot be used (${key.unusableState})` };

@@ -67,7 +67,7 @@ export async function otherOwnerOf(context: GateContext, old: OldKey, copyName: 
     for (const key of await own.namesakes(wanted)) {
       const isOther = key.class === locator.class && !fits(key, locator);
       if (!isOther || !(wanted === namesake ? fits(name, key) : fits(wanted, key))) continue;
-      // A key that is switched off cannot show its material, and the name of the copy is hint enough.
+      // A key that is disabled cannot show its material, and the name of the copy is hint enough.
       if ((await old.compare(old.bound, key))?.isSame !== false) return key;
     }
   return name.id === undefined ? undefined : await twinWithCopy(own, ledger, old);

@@ -85,7 +85,7 @@ async function ofDestroyedKeys(old: BoundDevice, ledger: Ledger, holder: BoundDe
   return renames.flat();
 }
 
-/** A check records no fingerprint of a copy if the old key is switched off. Its retirement has compared the two. */
+/** A check records no fingerprint of a copy if the old key is disabled. Its retirement has compared the two. */
 function withMaterial(arrival: Arrival, { compared }: KeyEntry): Arrival {
   if (arrival.kind !== 'copy' || arrival.locator.fingerprint !== null || compared === undefined) return arrival;
   return { ...arrival, by: compared.by, locator: { ...arrival.locator, fingerprint: compared.fingerprint } };

@@ -72,7 +72,7 @@ export async function hasForeignNamesake(question: NameQuestion, context: GateCo
   const present = await to.fingerprintsNamed(name, { salt, methods });
   const known = new Set(sources);
   if (present.every((value) => value !== null && known.has(value))) return false;
-  // Successors, and the copies of keys that are switched off or destroyed, are known only from their runs.
+  // Successors, and the copies of keys that are disabled or destroyed, are known only from their runs.
   const recorded = ledger.keyObjects
     .withName(old)
     .filter(({ arrivals }) => arrivals.some(({ state, locator }) => state === 'holds' && isSameName(locator, name)));

@@ -1,8 +1,8 @@
 /**
- * An application that still uses an old key fails when that key is switched off, and a rollback helps it. A key that
- * cannot be switched off gives no such warning. So a person must state that it is unused, about exactly this material,
+ * An application that still uses an old key fails when that key is disabled, and a rollback helps it. A key that
+ * cannot be disabled gives no such warning. So a person must state that it is unused, about exactly this material,
  * and the audit log of its device must not contradict that statement. Nor is there a warning for an application that
- * only encrypts, until the public key is switched off.
+ * only encrypts, until the public key is disabled.
  */
 
 import { oldKeyHas, saltBytes } from '../../device/proof/material.ts';
@@ -20,14 +20,14 @@ import { encryptingPublicKeys } from '../retirement/encrypting-public-keys.ts';
 import { reversedDirection, useOfCopies } from '../substitutes/used-copies.ts';
 import { unlistedData } from './unlisted-data.ts';
 
-const NO_CONSENT = `it cannot be switched off, and its migration cannot be read, or says ${WITHOUT_SWITCH_OFF}: false`;
-const UNIDENTIFIED = 'it cannot be switched off, and keyferry cannot identify it by its material';
+const NO_CONSENT = `it cannot be disabled, and its migration cannot be read, or says ${WITHOUT_SWITCH_OFF}: false`;
+const UNIDENTIFIED = 'it cannot be disabled, and keyferry cannot identify it by its material';
 const AGAIN = 'take step 2 of the retirement again, which starts a new waiting time';
 const REMOVED = `the statement "unused" was removed from its migration; write a new one, and ${AGAIN}`;
 const TAKE_STEP_1 =
-  'first switch that off with keyferry retire --step 1, or with the playbook of step 1 and -i with_public_keys=true';
+  'first disable that with keyferry retire --step 1, or with the playbook of step 1 and -i with_public_keys=true';
 const FIXED_PUBLIC_KEY =
-  'that cannot be switched off, so delete the public key with the tool of the device, ' +
+  'that cannot be disabled, so delete the public key with the tool of the device, ' +
   'or say in the statement "unused" of the migration that no application uses it';
 
 export async function applications(atRisk: KeyAtRisk | CopyAtRisk): Promise<Answer> {

@@ -84,7 +84,7 @@ async function hasOtherMaterial(
   const material = materialOf(locator, context.options.salt);
   const proof = await oldKeyHas(holder, locator, material);
   if (recogniseKey(planned, { locator, kcv: source.kcv }, proof) === 'other') return true;
-  // The planned key could compute this fingerprint. Only a use that is switched off explains why it no longer can.
+  // The planned key could compute this fingerprint. Only a use that is disabled explains why it no longer can.
   return material !== undefined && proof === null && usesLostSince(planned, source).length === 0;
 }
 

@@ -40,7 +40,7 @@ export async function publicObject(
   if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
 
   const runs = former.switchingRunsOf(fingerprint);
-  const first = runs.length > 0 ? `first switch the old one on again with ${rollbacksOf(runs)}, then ` : '';
+  const first = runs.length > 0 ? `first enable the old one again with ${rollbacksOf(runs)}, then ` : '';
   const [subject, wayToAdd] =
     noun === 'copy'
       ? ['its public key', `${first}${copy.wayToComplete}, which adds the public key`]
@@ -48,6 +48,6 @@ export async function publicObject(
   const problem =
     kept.value === null
       ? `${subject} is missing ${copy.place}; ${wayToAdd}`
-      : `${subject} ${copy.place} ${lacking(needed)}; switch that on with the tool of the device${copy.afterChange}`;
+      : `${subject} ${copy.place} ${lacking(needed)}; enable that with the tool of the device${copy.afterChange}`;
   return open('lost-public-key', `${problem}, or add ${needed.join(',')} to the input allow_lost`);
 }

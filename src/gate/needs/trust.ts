@@ -138,7 +138,7 @@ async function keysOf({ old, copy, noun }: KeyAtRisk): Promise<TrustedKeys> {
   return { old: { name, publicKey: await publicKeyOf(old.bound, old.ref) }, successor };
 }
 
-/** Some keys show their public key only by a signature, which they cannot make once they are switched off. */
+/** Some keys show their public key only by a signature, which they cannot make once they are disabled. */
 function publicKeyOf({ device }: BoundDevice, key: KeyRef): Promise<string | null> {
   return device.publicKey(key).then(spkiSha256, onCode('capability-missing', null));
 }

@@ -83,8 +83,8 @@ function ofUncomparedKey(key: KeyAtRisk): Answer {
 }
 
 const OUTDATED_DIRECTORY =
-  'no run in this state directory has switched it off, so the directory may be outdated and lack the list of its files; ' +
-  'use the current directory, or give the list to reencrypt-data; if no list exists, switch the uses on again with ' +
+  'no run in this state directory has disabled it, so the directory may be outdated and lack the list of its files; ' +
+  'use the current directory, or give the list to reencrypt-data; if no list exists, enable the uses again with ' +
   'the tools of the device and repeat steps 1 and 2, or say so with --override in a single playbook';
 
 function ofReplacedKey(key: KeyAtRisk): Answer {
@@ -108,10 +108,10 @@ function ofReplacedKey(key: KeyAtRisk): Answer {
 
 function isSwitchedOffByOthers({ entry, bound }: OldKey): boolean {
   if (entry === undefined || bound.description.capabilities.hasFixedUsage) return false;
-  // Somebody has switched the key on again since, so this directory takes the retirement from its beginning.
+  // Somebody has enabled the key again since, so this directory takes the retirement from its beginning.
   if (outranks(entry.worked, entry.decryption)) return false;
   if (entry.decryption?.state === 'found') return true;
-  // Step 2 accepts a key that no longer encrypts, also if no run here has switched that off.
+  // Step 2 accepts a key that no longer encrypts, also if no run here has disabled that.
   const couldEncrypt = entry.everUses.some((use) => use === 'encrypt' || use === 'wrap');
   return couldEncrypt && isOff(entry.decryption) && entry.encryption?.state !== 'off';
 }
@@ -224,7 +224,7 @@ function hasOtherFormat(old: OldKey, ciphertextFormat: string | undefined): bool
 
 /**
  * Looks for a further copy that can read the old data, or can be exported for that. `taken` is the use that a playbook
- * has switched off. A copy must then have that use itself, unless it is kept for safekeeping.
+ * has disabled. A copy must then have that use itself, unless it is kept for safekeeping.
  */
 async function readingCopy(key: KeyAtRisk, taken?: Usage): Promise<Proof | undefined> {
   const { context, stays, old, search, substitute } = key;
@@ -250,7 +250,7 @@ async function readingCopy(key: KeyAtRisk, taken?: Usage): Promise<Proof | undef
 }
 
 /**
- * True for a replaced key of a migration that keyferry cannot switch off, until its applications have changed to the
+ * True for a replaced key of a migration that keyferry cannot disable, until its applications have changed to the
  * successor. That is when its listed files are put in place, or when `migrate --cut-over` says so for a key without.
  * A rotation of the old key needs a new cut-over.
  */

@@ -50,7 +50,7 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
 }
 
 /**
- * A key may have been switched off with a state directory that is lost. A copy from after that time has all uses that
+ * A key may have been disabled with a state directory that is lost. A copy from after that time has all uses that
  * the ledger knows, and still serves no application. Returns undefined if nothing points to that.
  */
 async function forgottenUses(
@@ -83,8 +83,8 @@ async function forgottenUses(
   if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
   return open(
     'no-use',
-    `its copy ${copy.place} has no use, and the old key may have been switched off before it was copied; ` +
-      'switch on the uses of the copy with the tool of its device, or leave the key behind if nobody needs it',
+    `its copy ${copy.place} has no use, and the old key may have been disabled before it was copied; ` +
+      'enable the uses of the copy with the tool of its device, or leave the key behind if nobody needs it',
   );
 }
 
@@ -100,7 +100,7 @@ function usesOfSource({ context, stays, question, source }: CopyAtRisk): Answer 
   if (question.switchesOn) return notConcerned('switched-on-again');
   const lost = usesLostSince(question.planned, source).filter((use) => !question.restoredUses?.includes(use));
   const retirement = outOfService(context.ledger.find(question.planned));
-  // The device itself shows whether a key is still switched off, but it shows no statement.
+  // The device itself shows whether a key is still disabled, but it shows no statement.
   if (retirement?.how === 'stated')
     return open(
       'lost-use',

@@ -13,7 +13,7 @@ import type { DeviceIndex } from '../substitutes/device-index.ts';
 
 export interface EncryptingPublicKey {
   readonly locator: Locator;
-  /** True if its uses cannot be switched off. */
+  /** True if its uses cannot be disabled. */
   readonly isFixed: boolean;
 }
 

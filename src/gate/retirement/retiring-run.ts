@@ -1,4 +1,4 @@
-/** Finds the run whose retirement of a key relies on a use that is switched off, or on the name of the key. */
+/** Finds the run whose retirement of a key relies on a use that is disabled, or on the name of the key. */
 import type { Locator } from '../../primitives/keys/key-record.ts';
 import { isOff, type KeyEntry } from '../../records/ledger/entry.ts';
 import type { SwitchOff, Witness } from '../../records/ledger/facts.ts';

@@ -1,6 +1,6 @@
 /**
  * Decides whether a retired key has been unused for long enough. PKCS#11 objects have no time of change, so the waiting
- * time is counted from the run that switched off decryption, or that recorded the statement that the key is unused.
+ * time is counted from the run that disabled decryption, or that recorded the statement that the key is unused.
  */
 
 import type { RetirementVerdict } from '../../device/built-in/connection.ts';
@@ -23,7 +23,7 @@ export interface WaitingTime {
   readonly now: number;
 }
 
-/** A key that was switched off must still be without any use. `reason` is the end of a sentence about the key. */
+/** A key that was disabled must still be without any use. `reason` is the end of a sentence about the key. */
 export function judgeRetirement(record: KeyRecord, { ledger, days, now }: WaitingTime): RetirementVerdict {
   const refuse = (reason: string, end = 0) => ({ isReady: false, reason, end });
   const uses = usesIn(record.attributes);
@@ -64,5 +64,5 @@ function whyWorking(record: KeyRecord, entry: KeyEntry | undefined): string {
   if (entry?.objection?.finding === 'in-use') return entry.objection.reason;
   if (entry !== undefined && hasRemovedStatement(entry))
     return 'the statement "unused" was removed from its migration, so it needs step 2 again';
-  return 'it cannot be switched off, and step 2 has not recorded that it is unused';
+  return 'it cannot be disabled, and step 2 has not recorded that it is unused';
 }

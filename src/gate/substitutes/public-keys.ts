@@ -68,7 +68,7 @@ class PublicObjects {
     return bits === undefined ? undefined : bits >>> PUBLIC_USES.length;
   }
 
-  /** Returns the runs that have switched off uses of the object. A new copy of it would lack them too. */
+  /** Returns the runs that have disabled uses of the object. A new copy of it would lack them too. */
   switchingRunsOf(fingerprint: string): readonly string[] {
     return this.#runs.get(shortened(fingerprint)) ?? [];
   }

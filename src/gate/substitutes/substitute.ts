@@ -40,7 +40,7 @@ interface FoundKey extends Found {
   readonly key?: KeyRef;
   /** The uses, users and restrictions that it lacks with consent. */
   readonly waived?: readonly string[];
-  /** The uses that it lacks because the `attributes` of its playbook have switched them off. That is no consent. */
+  /** The uses that it lacks because the `attributes` of its playbook have disabled them. That is no consent. */
   readonly taken?: readonly Usage[];
   /** Set if the key is fine, except that it lacks these uses. People can consent to each name in `allow_lost`. */
   readonly lost?: readonly string[] | undefined;

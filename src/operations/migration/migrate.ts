@@ -1,7 +1,7 @@
 /**
  * Does everything that can be done now for a migration: it plans, asks for confirmation, runs the stages, and checks
  * the devices. It goes by what the devices and the ledger show, so it is always safe to
- * repeat. It never switches off or destroys a key.
+ * repeat. It never disables or destroys a key.
  */
 
 import { canSwitchOffKeys } from '../../device/migration-abilities.ts';

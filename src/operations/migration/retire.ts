@@ -143,12 +143,12 @@ function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): voi
     new KeyferryError('usage', `${message}; nothing was done.`, { hint });
   if (!canRetireKeys(from))
     throw refuse(
-      `keyferry cannot switch off the keys of a ${from.adapter} device, so they go on working`,
+      `keyferry cannot disable the keys of a ${from.adapter} device, so they go on working`,
       'If keyferry check says that the device can go, delete the keys with the tools of the device.',
     );
   if (!canSwitchOffKeys(from) && work.migration[WITHOUT_SWITCH_OFF] === false)
     throw refuse(
-      `keyferry cannot switch off the keys of a ${from.adapter} device, so ${NO_WARNING}`,
+      `keyferry cannot disable the keys of a ${from.adapter} device, so ${NO_WARNING}`,
       `To accept that risk, remove "${WITHOUT_SWITCH_OFF}: false" from ${work.migration.file}.`,
     );
   if (skipWait && from.driver !== 'simulated')
@@ -162,7 +162,7 @@ function requireRetirable(work: OpenMigration, { skipWait }: RetireOptions): voi
 
 interface NextStep extends Pick<Stage, 'keyList' | 'input'> {
   readonly step: RetirementStep;
-  /** True if no key of the step can be switched off. */
+  /** True if no key of the step can be disabled. */
   readonly onlyStates: boolean;
 }
 

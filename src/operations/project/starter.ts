@@ -91,8 +91,8 @@ export const MIGRATION_FILE = 'migration.yaml';
 const APPROVERS = `
 # Two approvers must sign before keyferry destroys old keys. Each gives you a public key (RSA or EC, in PEM).
 # approvers:
-#   alice: { public-key: alice.pem }
-#   bob: { public-key: bob.pem }
+#   auditor: { public-key: auditor.pem }
+#   custodian: { public-key: custodian.pem }
 `;
 
 /** For a pair of adapters without a route. */

@@ -14,7 +14,7 @@ function limitsOf({ head }: MigrationPlan, working: readonly SavedStage[]): read
   const limits: Content[] = [];
   if (has('move', 'escrow'))
     limits.push(
-      'A rollback deletes the copies that its run has created. It keeps a copy that somebody has changed, or whose old key is missing or switched off.',
+      'A rollback deletes the copies that its run has created. It keeps a copy that somebody has changed, or whose old key is missing or disabled.',
     );
   if (has('move') && adapter === 'kms')
     limits.push('In AWS KMS, it deletes the key material at once, and schedules the deletion of the KMS key.');

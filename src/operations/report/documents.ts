@@ -365,7 +365,7 @@ export interface SurveyDocument {
   readonly device: string;
   readonly serial: string;
   readonly to: readonly string[];
-  /** Sentences about signing keys that need a successor, and about keys that cannot be switched off. May be absent. */
+  /** Sentences about signing keys that need a successor, and about keys that cannot be disabled. May be absent. */
   readonly notes?: readonly string[];
   /** The number of keys for each route. */
   readonly summary: Readonly<Record<string, number>>;
@@ -440,7 +440,7 @@ export interface MigrationDocument extends OpenWorkDocument {
   /** Only for `retire`, if it has started no new run: the number of keys at each point of their retirement. */
   readonly standing?:
     | (Readonly<Record<'inUse' | 'decryptOnly' | 'switchedOff' | 'destroyed' | 'stillNeeded', number>> & {
-        /** Only with `without-switch-off`: the keys that cannot be switched off, before and after step 2. */
+        /** Only with `without-switch-off`: the keys that cannot be disabled, before and after step 2. */
         readonly working?: number;
         readonly statedUnused?: number;
       })
@@ -492,7 +492,7 @@ export interface StageDocument {
   readonly keyNotes?: readonly { readonly sentence: string; readonly note: string; readonly count: number }[];
   /** The number of public keys in `summary.move`. */
   readonly publicKeys: number;
-  /** The number of keys in `summary.move` that cannot be switched off. Absent if there are none. */
+  /** The number of keys in `summary.move` that cannot be disabled. Absent if there are none. */
   readonly workingKeys?: number;
   /** Sentences about the objects that no key takes along. */
   readonly leftBehind: readonly string[];
@@ -517,7 +517,7 @@ export interface StageDocument {
     Readonly<Record<'id' | 'type', string>> & {
       /** Only for a key without a label: the label of its certificate, or its id. It identifies no key. */
       readonly name?: string;
-      /** Only for a key that cannot be switched off: the statement that no application uses it. */
+      /** Only for a key that cannot be disabled: the statement that no application uses it. */
       readonly unused?: string;
     })[];
   /** True if the stage needs the result of an earlier one. Only its total is known then. */

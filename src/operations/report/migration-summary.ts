@@ -16,8 +16,8 @@ const MILESTONES = {
   arrived: ['Moved or replaced', 'with a copy or a successor on the target'],
   finished: ['Data and certificates', 'for which no known data, certificate or verifier needs the old key'],
   decryptOnly: ['Stopped encrypting', 'no longer able to encrypt or sign on the old device'],
-  switchedOff: ['Switched off', 'no longer usable on the old device'],
-  statedUnused: ['Stated to be unused', 'cannot be switched off, and a person says that no application uses them'],
+  switchedOff: ['Disabled', 'no longer usable on the old device'],
+  statedUnused: ['Stated to be unused', 'cannot be disabled, and a person says that no application uses them'],
   destroyed: ['Destroyed', 'deleted from the old device'],
 } as const;
 
@@ -76,7 +76,7 @@ export function headlineOf(overview: Overview): string {
       'but # points need attention',
     ],
     [destroyed, 'and # old key is destroyed', 'and # old keys are destroyed'],
-    [switchedOff, 'and # old key is switched off', 'and # old keys are switched off'],
+    [switchedOff, 'and # old key is disabled', 'and # old keys are disabled'],
     [statedUnused, 'and # old key is stated to be unused', 'and # old keys are stated to be unused'],
     [decryptOnly, 'and # old key has stopped encrypting', 'and # old keys have stopped encrypting'],
   ];
@@ -179,7 +179,7 @@ export function approvalsOfAll(all: AllRuns, { assurances }: Overview): Markup {
   const unused =
     working.length === 0
       ? ''
-      : table(['The operator’s statement that keys are unused', 'Keys that cannot be switched off'], working);
+      : table(['The operator’s statement that keys are unused', 'Keys that cannot be disabled'], working);
   const confirmed =
     cutOvers === 0
       ? ''

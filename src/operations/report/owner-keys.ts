@@ -63,7 +63,7 @@ function retirementOf(key: AssessedKey, days: number | undefined): string {
   const end = endOfWaitingTime([key], days);
   const waiting = end === undefined ? '' : ` It may be destroyed from ${dayOf(end)} on.`;
   if (retirement.isStatedUnused) return `It still works, but is stated to be unused (step 2 of 3).${waiting}`;
-  if (retirement.stepsInForce === 2) return `Switched off (step 2 of 3).${waiting}`;
+  if (retirement.stepsInForce === 2) return `Disabled (step 2 of 3).${waiting}`;
   if (retirement.stepsInForce === 1) return 'It no longer encrypts or signs (step 1 of 3).';
   return decision === undefined ? 'Not begun, so the old key still works.' : 'None, because the old key stays.';
 }

@@ -1,5 +1,5 @@
 /**
- * Some devices switch keys off only with the vendor's tool. The plan of a retirement step blocks those keys, and is the
+ * Some devices disable keys only with the vendor's tool. The plan of a retirement step blocks those keys, and is the
  * last occasion on which an EC key can prove its public key. This file records these proofs.
  */
 

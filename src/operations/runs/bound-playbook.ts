@@ -61,7 +61,7 @@ export interface BoundPlaybook {
   /** All keys of the source device, as the newest plan has read them. `start` records and releases them. */
   readonly inventory: { keys: readonly KeyRecord[] | null };
   readonly openFolders: OpenFolders;
-  /** The escrow devices of the keys that the playbook switches off or destroys. */
+  /** The escrow devices of the keys that the playbook disables or destroys. */
   readonly escrows: readonly BoundDevice[];
   readonly readers?: ReadonlyMap<string, BoundDevice> | undefined;
   /** The steps that would let a simulator read a real secret. */
@@ -241,7 +241,7 @@ export async function bindPlaybook(caller: Caller, written: Playbook, bind: Bind
     names: ledger.names,
     serials: bind.serials,
   });
-  // A rollback switches uses on again, which needs no escrow copy.
+  // A rollback enables uses again, which needs no escrow copy.
   const losing = bind.isAlone === true ? [] : losingRoles(playbook).flatMap((role) => proving.devices.get(role) ?? []);
   const request = { old: losing, ledger, known: file.devices, open };
   const opened = await withReaders(caller, await withEscrows(caller, proving, request), request);

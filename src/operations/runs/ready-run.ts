@@ -79,7 +79,7 @@ export interface ReadyOptions extends SessionOptions, ListOptions {
   readonly hold?: Pin['objection'] | undefined;
   readonly holdOn?: HoldOnDevices | undefined;
   readonly certificates?: Limits['certificates'];
-  /** The name of a device on which the plan must not switch off or destroy any key. */
+  /** The name of a device on which the plan must not disable or destroy any key. */
   readonly keepsKeysOn?: string | undefined;
 }
 

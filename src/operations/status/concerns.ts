@@ -130,7 +130,7 @@ const about = ({ route, keys: all }: Group, rest: string, command?: string): Con
 function onlyCopyIsOff(group: Group): Concern {
   const [is, it] = [form(group.keys, 'is', 'are'), form(group.keys, 'it', 'them')];
   const isOff = group.keys.every(({ retirement }) => retirement.since !== undefined);
-  return about(group, `${is} ${isOff ? 'switched off' : 'being retired'}, and no other device has ${it}.`);
+  return about(group, `${is} ${isOff ? 'disabled' : 'being retired'}, and no other device has ${it}.`);
 }
 
 /** People get this long to import the material again. */

@@ -12,7 +12,7 @@ export function milestonesOf(places: Places): Milestones {
   const arrived = places.keys.filter(
     (key) => key.arrival !== null && key.place !== 'needsAttention' && !key.isDiscardedTwin,
   );
-  // A key that was destroyed on a statement has never been switched off.
+  // A key that was destroyed on a statement has never been disabled.
   const wasOff = (key: AssessedKey): boolean => key.isDestroyed && !key.retirement.isStatedUnused;
   const countOf = (isMeant: (key: AssessedKey) => boolean): number => places.keys.filter(isMeant).length;
   return {

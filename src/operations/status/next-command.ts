@@ -296,7 +296,7 @@ function retirement({ known: { ledger }, migration, settled }: Situation): NextC
   if (isNeeded(2)) {
     const when = keys.some((key) => nextStepOf(key, migration) === 2 && isRetiredByStatement(key, migration))
       ? 'When no application uses the old keys any more, take step 2, which starts the waiting time.'
-      : 'When nothing needs the old keys any more, switch them off.';
+      : 'When nothing needs the old keys any more, disable them.';
     return { command: 'retire --step 2', before: [when], step: 2 };
   }
   const before = ['Step 3 destroys the old keys for ever. It needs two approvers in the devices file.'];
@@ -336,7 +336,7 @@ function evidence({ known, migration: { file, fileOption, from, choices }, settl
   // If keys were replaced, the check itself has this warning.
   if (!canSwitchOffKeys(from) && !isRetired && settled.every(({ arrival }) => arrival !== 'replaced'))
     before.push(
-      `keyferry switches off no keys on ${from.name}, so they still work. Repeat keyferry check just before anything is deleted there.`,
+      `keyferry disables no keys on ${from.name}, so they still work. Repeat keyferry check just before anything is deleted there.`,
     );
   if (canRetireKeys(from) && !isRetired && settled.length > 0)
     before.push(

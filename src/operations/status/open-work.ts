@@ -53,7 +53,7 @@ export function openWorkOf(objects: Iterable<OpenObject>, context: Context, limi
   }
   const tasks = [...tallies].map(([kind, tally]) => tally.taskOf(kind));
   if (rollbacks.length === 0 || !tallies.has('uses')) return { tasks: mergeTasks([], tasks), waves };
-  // On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss.
+  // On the way back, copies lack the uses that a retirement has disabled. Nobody should consent to that loss.
   const others = tasks.filter(({ kind }) => kind !== 'uses');
   return { tasks: mergeTasks(others, [newTask('way-back', { values: rollbacks })]), waves };
 }

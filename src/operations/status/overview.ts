@@ -27,7 +27,7 @@ import { checkOf } from './suggested-commands.ts';
 import { distinctName, editedSentence, foundSentence, futureSentences } from './verdicts.ts';
 import type { FilterNotice } from './view-filter.ts';
 
-/** The place `retired` has the keys of two steps. Only step 2 switches a key off, and only if the key allows that. */
+/** The place `retired` has the keys of two steps. Only step 2 disables a key, and only if the key allows that. */
 export const RETIRED_WORDS = ['stopped encrypting', PLACES.retired.name, 'stated to be unused'] as const;
 
 export function placeWords({ place, retirement }: AssessedKey): string {

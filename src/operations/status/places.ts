@@ -9,7 +9,7 @@ export const PLACES = {
   uncertified: { name: 'replaced, certificate missing', style: 'to-do', symbol: '▒', colour: 'yellow' },
   openTrust: { name: 'replaced, old key may be trusted', style: 'to-do', symbol: '▒', colour: 'yellow' },
   replaced: { name: 'replaced', style: 'replaced', symbol: '▓', colour: 'green' },
-  retired: { name: 'switched off', style: 'already-there', symbol: '■', colour: 'cyan' },
+  retired: { name: 'disabled', style: 'already-there', symbol: '■', colour: 'cyan' },
   destroyed: { name: 'destroyed', style: 'rolled-back', symbol: '·', colour: 'dim' },
   packed: { name: 'packed, arrival not confirmed', style: 'left-out', symbol: '○', colour: 'cyan' },
   backedUp: { name: 'backed up', style: 'left-out', symbol: '○', colour: 'green' },

@@ -99,7 +99,7 @@ function storeCertificates({ route: { target } }: Group): PlaybookRemedy {
 
 function switchOn({ keys: all }: Group): PlaybookRemedy {
   const files = keys(filesAt('old', all).length, 'listed file');
-  const way = `Only the old keys can read ${files}, but they can no longer decrypt. Switch them on again, and re-encrypt these files.`;
+  const way = `Only the old keys can read ${files}, but they can no longer decrypt. Enable them again, and re-encrypt these files.`;
   return { way, command: `rollback ${all[0]?.retirement.run}`, turn: 'now' };
 }
 

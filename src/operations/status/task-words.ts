@@ -112,7 +112,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   format: otherFormat,
   trust,
   'cut-over': (task, { from, to }) =>
-    `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot switch off keys on "${from.name}". When they have changed to "${to.name}", confirm that with --cut-over.`,
+    `Applications can still ${task.isAboutMacs ? 'compute MACs' : 'encrypt'} with ${oldKeys(task)}, because keyferry cannot disable keys on "${from.name}". When they have changed to "${to.name}", confirm that with --cut-over.`,
   aliases: (task, { to }) =>
     `Not every alias of ${which(task, 'key')} finds a successor on "${to.name}". In AWS KMS, migrate adds those that are free. If no application needs the others, accept the loss of "name" with allow-lost.`,
   limits: (task, { from, to }) =>
@@ -126,9 +126,9 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'working-keys': workingKeys,
   'in-use': (task, migration) => `An application may still use ${which(task, 'key')} on "${migration.from.name}".`,
   unused: (task, migration) =>
-    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot switch off. Say it in the statement "unused", which step 2 records.${waysToState('unused', migration)}`,
+    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot disable. Say it in the statement "unused", which step 2 records.${waysToState('unused', migration)}`,
   unidentified: (task) =>
-    `keyferry can neither switch off ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it the disposition "leave", and delete it with the tools of the device.`,
+    `keyferry can neither disable ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it the disposition "leave", and delete it with the tools of the device.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
     `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the statement "elsewhere".${waysToState('elsewhere', migration)}`,
@@ -153,7 +153,7 @@ export const BRIEF: Readonly<Partial<Record<string, string>>> = {
   trust: 'statements that verifiers trust the new keys',
   'cut-over': 'the --cut-over of the applications',
   rotation: 'the --cut-over that starts the automatic rotation',
-  'working-keys': 'a statement that keys which cannot be switched off are unused',
+  'working-keys': 'a statement that keys which cannot be disabled are unused',
   destruction: 'two approvers and a statement before the destruction',
 } satisfies Partial<Record<TaskKind, string>>;
 
@@ -195,7 +195,7 @@ function workingKeys(task: Task, { from, choices }: FollowedMigration): string {
   const way = choices.isWithoutSwitchOff
     ? `Before retire destroys ${them(task)}, a person must say in the statement "unused" that no application uses ${them(task)}.`
     : `retire leaves ${them(task)} alone, because the migration says ${WITHOUT_SWITCH_OFF}: false. Without that line, step 2 needs the statement "unused".`;
-  return `keyferry cannot switch off ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
+  return `keyferry cannot disable ${which(task, 'key')} on "${from.name}", so ${NO_WARNING}. ${way}`;
 }
 
 function lostRestrictions(task: Task): string {

@@ -119,7 +119,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   statement: { ...TRUST, is: 'the text of an entry under "trust"' },
   unused: decision(
     RETIRE,
-    'keyferry cannot switch off some keys, such as those of a YubiHSM, so no waiting time would reveal a forgotten application. With this statement, a named person says that no application uses the key any more. Step 2 of retire records it.',
+    'keyferry cannot disable some keys, such as those of a YubiHSM, so no waiting time would reveal a forgotten application. With this statement, a named person says that no application uses the key any more. Step 2 of retire records it.',
     'unused: All applications use the new device since 3 May, says the Payments team',
   ),
   'allow-lost': decision(
@@ -172,7 +172,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   ),
   'without-switch-off': field(
     RETIRE,
-    'With false, retire leaves the keys alone that keyferry cannot switch off. Otherwise step 2 takes them with the statement "unused".',
+    'With false, retire leaves the keys alone that keyferry cannot disable. Otherwise step 2 takes them with the statement "unused".',
     'without-switch-off: false',
   ),
   'allow-changed': input(

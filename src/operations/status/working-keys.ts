@@ -1,4 +1,4 @@
-/** Finds what people must do before `retire` can take the keys that cannot be switched off. */
+/** Finds what people must do before `retire` can take the keys that cannot be disabled. */
 
 import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
 import {

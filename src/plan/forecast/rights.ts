@@ -13,7 +13,7 @@ const WORDS = Object.entries({
   tags: 'tags',
 });
 
-/** Returns a text such as `users alice, bob and tags team=payments`, or undefined if the call sets none of this. */
+/** Returns a text such as `users app, backup and tags team=payments`, or undefined if the call sets none of this. */
 export function rightsOf({ args }: PreviewedCall): string | undefined {
   const parts: string[] = [];
   for (const [name, words] of WORDS) {

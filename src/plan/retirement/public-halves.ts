@@ -42,10 +42,10 @@ export function withPublicKeys(
 export function publicKeyNotes(keys: readonly SourceKey[], playbook: Playbook): readonly string[] {
   if (establishes(playbook, 'encryption-off')) {
     const way = 'with_public_keys' in playbook.inputs ? 'add -i with_public_keys=true' : 'let `where` select them';
-    return noteAbout(missedHalves(keys, playbook), `to switch them off too, ${way}`);
+    return noteAbout(missedHalves(keys, playbook), `to disable them too, ${way}`);
   }
   if (!establishes(playbook, 'decryption-off')) return [];
-  // Step 1 may have been left out, or somebody may have switched the public key on again with another tool.
+  // Step 1 may have been left out, or somebody may have enabled the public key again with another tool.
   const halves = encryptingHalves(keys, (key) => hasAny(key, DECRYPTING) && !hasFixedUses(key));
   return noteAbout(halves, 'take step 1 first, whose playbook selects them with -i with_public_keys=true');
 }

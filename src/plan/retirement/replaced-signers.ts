@@ -97,7 +97,7 @@ interface Planning {
   readonly fingerprint: boolean;
 }
 
-/** Returns the warnings of a plan that replaces signing keys, or that switches them off without a statement. */
+/** Returns the warnings of a plan that replaces signing keys, or that disables them without a statement. */
 export async function trustWarnings(items: readonly PlanItem[], planning: Planning): Promise<readonly string[]> {
   const { over, each } = planning.playbook;
   const source = over?.kind === 'keys' ? planning.devices.get(over.from) : undefined;

@@ -69,7 +69,7 @@ export async function insteadOfWeakCopy(draft: Draft, context: PreviewContext): 
     : { action: 'duplicate', reason: `${earlierFile.reason}, from before its retirement` };
 }
 
-/** Returns the public key that the call takes along, with the uses that the retirement has switched off. */
+/** Returns the public key that the call takes along, with the uses that the retirement has disabled. */
 function retiredPublicKey(
   { args }: PreviewedCall,
   { locator }: KeyRecord,
@@ -105,7 +105,7 @@ function callsBeforeRetirement(
   }));
 }
 
-/** Without the state directory, a key that step 1 has switched off looks like one that never could encrypt. */
+/** Without the state directory, a key that step 1 has disabled looks like one that never could encrypt. */
 export function weakBackupWarnings(playbook: Playbook, items: readonly PlanItem[]): readonly string[] {
   if (!writesBackup(playbook)) return [];
   const names = items.flatMap(({ action, source }) => {
@@ -116,7 +116,7 @@ export function weakBackupWarnings(playbook: Playbook, items: readonly PlanItem[
   });
   if (names.length === 0) return [];
   return [
-    `${count(names.length)} of these keys can decrypt but not encrypt, and a restored key has the same uses: ${names.join(', ')}; if a retirement has switched encryption off, switch it on and back up again`,
+    `${count(names.length)} of these keys can decrypt but not encrypt, and a restored key has the same uses: ${names.join(', ')}; if a retirement has disabled encryption, enable it and back up again`,
   ];
 }
 
@@ -135,6 +135,6 @@ export function switchedOffWarnings({ each, items }: PlannedWork, ledger: Ledger
   if (labels.length === 0) return [];
   const uses = USAGE_ATTRIBUTES.filter((use) => lacking.has(use)).join(', ');
   return [
-    `the retirement has switched off ${uses} on ${count(labels.length)} of these keys (${firstNames(labels, NAMED)}), and a copy gets only the uses that are on; to copy all uses, roll back the retirement first`,
+    `the retirement has disabled ${uses} on ${count(labels.length)} of these keys (${firstNames(labels, NAMED)}), and a copy gets only the uses that are on; to copy all uses, roll back the retirement first`,
   ];
 }

@@ -1,4 +1,4 @@
-/** Says in a plan, and in the text that approvers sign, which of its keys cannot be switched off. */
+/** Says in a plan, and in the text that approvers sign, which of its keys cannot be disabled. */
 
 import type { BoundDevice } from '../../device/adapter.ts';
 import { refOn } from '../../device/proof/material.ts';
@@ -31,7 +31,7 @@ export async function workingKeysIn(
     const names = recordsOf(group).map(shownName);
     const [keeps, has] = names.length === 1 ? ['keeps', 'has'] : ['keep', 'have'];
     const fate = isStating ? `${keeps} working, so ${NO_WARNING}` : `${has} worked until now`;
-    return `${quantity(names.length, 'key')} (${firstNames(names, NAMED)}) cannot be switched off, and ${fate}. The operator says that no application uses ${names.length === 1 ? 'it' : 'them'}: "${text}"`;
+    return `${quantity(names.length, 'key')} (${firstNames(names, NAMED)}) cannot be disabled, and ${fate}. The operator says that no application uses ${names.length === 1 ? 'it' : 'them'}: "${text}"`;
   });
   const source = over?.kind === 'keys' ? devices.get(over.from) : undefined;
   const doubts = source === undefined ? [] : await logNotes(source, isStating ? [] : recordsOf(items), ledger);

@@ -59,7 +59,7 @@ export const isGated = (step: Step, playbook: Steps): boolean =>
 
 export const hasGatedStep = (playbook: Playbook): boolean => stepsOf(playbook).some((step) => isGated(step, playbook));
 
-/** Returns the roles of the devices on which the playbook switches off or destroys keys. */
+/** Returns the roles of the devices on which the playbook disables or destroys keys. */
 export const losingRoles = (playbook: Playbook): readonly string[] =>
   stepsOf(playbook).flatMap((step) => (lossOf(step, playbook) === null ? [] : step.target));
 

@@ -51,7 +51,7 @@ const KINDS = {
     read: statement('trust'),
   },
   unused: {
-    description: 'for keys that cannot be switched off: confirmed if no application uses them',
+    description: 'for keys that cannot be disabled: confirmed if no application uses them',
     read: statement('unused'),
     input: 'unused',
   },

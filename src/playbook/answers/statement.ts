@@ -7,7 +7,7 @@ const PLACEHOLDERS: readonly RegExp[] = [
   // In lower case, these are ordinary words.
   /(?<!\p{L})(?:NAME|WHO|WHY|REASON|TEXT|VALUE|STATEMENT|DATE|TICKET(?![\s#:-]*\d))(?!\p{L})/u,
   /(?<!\p{L})(?:todo|tb[cd]|fixme|xxx+|placeholder|change[ _-]?me|your[ _-]name)(?!\p{L})/iu,
-  // Brackets with digits or an address are left alone: "Anna <anna@example.com>", "[CHG-4711]".
+  // Brackets with digits or an address are left alone: "Operations <admin1@example.com>", "[CHG-4711]".
   /<[\p{L} _-]*>|\[[\p{L} _-]*\]|\{[\p{L} _-]*\}/u,
   /\.{3}|…|\?{3}|_{3}/,
   // A shell leaves this of "says $WHO" if the variable is not set.

@@ -37,7 +37,7 @@ export const USAGE_ATTRIBUTES = ['encrypt', 'decrypt', 'sign', 'verify', 'wrap',
 
 export type Usage = (typeof USAGE_ATTRIBUTES)[number];
 
-/** The uses that protect new data, and the uses that read old data. A retirement switches them off in this order. */
+/** The uses that protect new data, and the uses that read old data. A retirement disables them in this order. */
 export const ENCRYPTING: readonly Usage[] = ['encrypt', 'wrap', 'sign'];
 export const DECRYPTING: readonly Usage[] = ['decrypt', 'unwrap', 'verify', 'derive'];
 
@@ -314,7 +314,7 @@ export interface KeyRecord {
   readonly hasUnreadAliases?: true;
   /** The tags that people have given to a key in AWS KMS. */
   readonly tags?: Readonly<Record<string, string>>;
-  /** True if the devices file says that the device refuses to switch off the uses of its keys. */
+  /** True if the devices file says that the device refuses to disable the uses of its keys. */
   readonly isOnFixedDevice?: true;
   /**
    * For a key whose device has finer rights than the attributes: these rights, in a form that only its adapter reads. A

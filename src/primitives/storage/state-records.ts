@@ -95,7 +95,7 @@ export const STATE_RECORDS = {
     holds:
       'Copies that a blocked run has found lost, proofs of EC keys, and copies of destroyed keys that no run has made.',
     ifLost:
-      'The next check finds the lost copies again. An EC key that is switched off may have no proof, and the mapping may lack a row.',
+      'The next check finds the lost copies again. An EC key that is disabled may have no proof, and the mapping may lack a row.',
   },
   'cut-over': {
     ...LEDGER,

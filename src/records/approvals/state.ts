@@ -192,7 +192,7 @@ async function itemFactsOf(journal: Journal): Promise<ItemFacts> {
   const labels: string[] = [];
   const waves = new Map<string, string>();
   const decided = new DecidedKeys();
-  // A step of the retirement also counts for a key that has no use left to switch off.
+  // A step of the retirement also counts for a key that has no use left to disable.
   const isRetirement = workOf(plan).kind === 'retire';
   // The head of such a plan has sentences of its own about trust.
   const isUnquoted = ({ kind }: Decision): boolean => kind !== 'trust-statement' || !plan.trustStatements?.length;

@@ -104,7 +104,7 @@ export type Entry =
       readonly device: string;
       readonly expectation: Expectation | null;
       /**
-       * Before a use of a key is switched off: the fingerprint that the key and its copy had in common. Afterwards, the
+       * Before a use of a key is disabled: the fingerprint that the key and its copy had in common. Afterwards, the
        * key may not be able to compute it.
        */
       readonly compared?: Fingerprint;

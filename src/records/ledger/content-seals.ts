@@ -103,7 +103,7 @@ export interface SealedKey {
   readonly recordSalt: string;
   /** The digests of the certificates that the key takes along. */
   readonly certificates: readonly string[];
-  /** True if a run has switched off uses of the key, which may then be unable to show its material. */
+  /** True if a run has disabled uses of the key, which may then be unable to show its material. */
   readonly isSwitchedOff: boolean;
 }
 

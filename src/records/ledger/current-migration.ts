@@ -68,11 +68,11 @@ export interface Choices extends Omit<Consent, 'trust'> {
   readonly hasWaitingTime: boolean;
   /** The days that a new run of step 3 would wait. Undefined if its playbook does not say that in the usual way. */
   readonly daysOfStep3: number | undefined;
-  /** False if the migration forbids `retire` to take keys that cannot be switched off, even with their statement. */
+  /** False if the migration forbids `retire` to take keys that cannot be disabled, even with their statement. */
   readonly isWithoutSwitchOff: boolean;
-  /** True if a public key that cannot be switched off needs no statement, although it goes on encrypting. */
+  /** True if a public key that cannot be disabled needs no statement, although it goes on encrypting. */
   readonly acceptsFixedPublicKeys?: boolean;
-  /** The statement that no application uses the keys that cannot be switched off. */
+  /** The statement that no application uses the keys that cannot be disabled. */
   readonly unused: string | undefined;
   /** The number of signatures that each run needs, or 0. */
   readonly quorum: number;

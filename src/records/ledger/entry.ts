@@ -77,7 +77,7 @@ export interface KeyView extends Versioned {
   readonly isLogin?: true | undefined;
   /** See KeyRecord. */
   readonly isLoneCertificate?: true | undefined;
-  /** True if the key has uses that can never be switched off. */
+  /** True if the key has uses that can never be disabled. */
   readonly hasFixedUses?: true | undefined;
   /** See KeyRecord. */
   readonly certificateLabel?: string | undefined;
@@ -225,9 +225,9 @@ export class KeyEntry {
   declare expiresAt: number | undefined;
   /** Set if the newest check has found that a statement about trust was made for another successor. */
   declare hasVoidTrust: true | undefined;
-  /** When somebody last saw the key with a use, after step 2 had switched it off. */
+  /** When somebody last saw the key with a use, after step 2 had disabled it. */
   declare worked: Moment | undefined;
-  /** The later runs of step 2 that have found the key switched off, oldest first. */
+  /** The later runs of step 2 that have found the key disabled, oldest first. */
   declare foundOff: readonly SwitchOff[] | undefined;
   /** See pair-proofs.ts. `proof` is undefined if the last proof has ended. */
   declare lastPairProof: (Dated & { readonly proof: PairProof | undefined }) | undefined;
@@ -235,7 +235,7 @@ export class KeyEntry {
   uses: readonly Usage[] = NONE;
   /** The uses that the key had when somebody last saw it. */
   lastUses: readonly Usage[] = NONE;
-  /** All uses that somebody has ever seen. A state directory may lack the run that has switched one off. */
+  /** All uses that somebody has ever seen. A state directory may lack the run that has disabled one. */
   everUses: readonly Usage[] = NONE;
   /** When somebody last saw the key on its device. */
   seen: Moment | undefined;
@@ -243,7 +243,7 @@ export class KeyEntry {
   isCertified: boolean | undefined;
   /** The newest fingerprint of the key. */
   declare mark: Mark | undefined;
-  /** The fingerprint that the key and its copy had in common before a use was switched off. */
+  /** The fingerprint that the key and its copy had in common before a use was disabled. */
   declare compared: Mark | undefined;
   /** The fingerprint in the newest check. All checks of a device have one salt. */
   declare checkedMark: Mark | undefined;
@@ -377,7 +377,7 @@ export class KeyEntry {
     return this.cutOverVersion !== undefined && versions !== undefined && versions.latest > this.cutOverVersion;
   }
 
-  /** `isRetiring`: somebody may have switched off uses by hand just before. */
+  /** `isRetiring`: somebody may have disabled uses by hand just before. */
   see(view: KeyView, fact: Dated, isRetiring = false): void {
     const { fingerprint } = view.locator;
     if (fingerprint !== null) this.mark = prevailing(this.mark, { ...fact, fingerprint });

@@ -70,7 +70,7 @@ export interface Arrival extends Dated {
   readonly state: 'holds' | 'lost' | 'deleted';
 }
 
-/** The run that switched off a group of uses, or found it switched off. */
+/** The run that disabled a group of uses, or found it disabled. */
 export interface SwitchOff extends Dated {
   /** found: the uses were off already. restored: they are on again. */
   readonly state: 'off' | 'found' | 'restored';
@@ -87,7 +87,7 @@ export interface LoggedStatement {
   readonly logStart: number | undefined;
 }
 
-/** The run that has recorded the statement that no application uses a key which cannot be switched off. */
+/** The run that has recorded the statement that no application uses a key which cannot be disabled. */
 export interface UnusedStatement extends Dated, LoggedStatement {
   /** The fingerprint that the key had then, with the salt of the run. */
   readonly fingerprint: Fingerprint | undefined;

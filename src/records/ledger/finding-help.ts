@@ -65,11 +65,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     page: `${CHECK}#lost-uses`,
   },
   'no-use': {
-    text: 'The old key may have been switched off before it was copied. Switch on the uses of the copy with the tool of its device.',
+    text: 'The old key may have been disabled before it was copied. Enable the uses of the copy with the tool of its device.',
     page: `${CHECK}#lost-uses`,
   },
   'lost-public-key': {
-    text: 'Run `keyferry migrate`, which adds the missing public key of a copy. If the old key is retired, first roll back the runs that the check names. Import the public key of a successor with the tool of its device. Switch on a missing use with that tool, or name it in the input `allow_lost`.',
+    text: 'Run `keyferry migrate`, which adds the missing public key of a copy. If the old key is retired, first roll back the runs that the check names. Import the public key of a successor with the tool of its device. Enable a missing use with that tool, or name it in the input `allow_lost`.',
     page: `${CHECK}#what-keyferry-compares`,
   },
   'lost-restriction': {
@@ -117,7 +117,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     page: `${SUCCESSORS}#key-pairs-and-csrs`,
   },
   'open-data': {
-    text: 'Convert your listed files, run `keyferry migrate --cut-over`, and make the statement `elsewhere`. If keyferry cannot switch off the keys of the old device, you need `--cut-over` even without listed files.',
+    text: 'Convert your listed files, run `keyferry migrate --cut-over`, and make the statement `elsewhere`. If keyferry cannot disable the keys of the old device, you need `--cut-over` even without listed files.',
     page: `${CHECK}#the-statement-about-other-data`,
   },
   'open-trust': {

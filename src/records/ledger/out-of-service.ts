@@ -1,5 +1,5 @@
 /**
- * Says since when a key is out of service, because step 2 has switched it off, or has recorded a person's statement
+ * Says since when a key is out of service, because step 2 has disabled it, or has recorded a person's statement
  * that it is unused. The waiting time, rollbacks, the screens and the gate all ask here, so that a guard holds for both
  * kinds of keys.
  */
@@ -21,7 +21,7 @@ interface Retiring {
 
 export interface OutOfService extends Dated {
   readonly how: 'switched-off' | 'stated';
-  /** True if the date is that of step 1, which has switched off a public key only after step 2. */
+  /** True if the date is that of step 1, which has disabled a public key only after step 2. */
   readonly startsLater: boolean;
   /** True if a wrong clock has dated step 2. No waiting time runs then, and step 2 is due again. */
   readonly isMisdated: boolean;
@@ -55,7 +55,7 @@ export function outOfService(entry: Retiring | undefined, now = Date.now()): Out
 }
 
 /**
- * Nobody knows how long a key has worked after it was seen working, or when a wrong clock has seen it switched off. So
+ * Nobody knows how long a key has worked after it was seen working, or when a wrong clock has seen it disabled. So
  * only the next step 2 starts a new wait then.
  */
 function switchOffInForce({ decryption, worked, foundOff = [] }: Retiring, now: number): SwitchOff | undefined {
@@ -71,7 +71,7 @@ export function hasRemovedStatement({ unused, destroyed }: Retiring): boolean {
   return unused !== undefined && destroyed === undefined && unused.isRemoved();
 }
 
-/** Applications that only encrypt notice nothing until the public key is switched off. */
+/** Applications that only encrypt notice nothing until the public key is disabled. */
 function endOfEncryption(entry: Retiring, step2: Moment, now: number): number {
   const steps = [entry, ...(entry.publicKeys ?? [])].flatMap(({ encryption }) => encryption ?? []);
   // The date of an earlier step counts too, unless it is known to be wrong, because clocks can differ a little.

@@ -1,5 +1,5 @@
 /**
- * Keeps the proof that an EC or Ed25519 private key belongs to its public key, because a key that is switched off may
+ * Keeps the proof that an EC or Ed25519 private key belongs to its public key, because a key that is disabled may
  * give no new one. Only a step of the retirement records such a proof. An earlier run or check does not, because
  * somebody may have replaced the key since.
  */
@@ -31,7 +31,7 @@ export function addProofOfStep(entry: KeyEntry, key: KeyRecord, fact: Dated): vo
   if (proof !== undefined) noteProof(entry, fact, proof);
 }
 
-/** A key that can give a new proof must do so, before it is switched off again. */
+/** A key that can give a new proof must do so, before it is disabled again. */
 export function endPairProof(entry: KeyEntry, fact: Dated): void {
   if (entry.locator.type !== 'rsa') noteProof(entry, fact, undefined);
 }
@@ -50,7 +50,7 @@ interface Occasion extends Moment {
   readonly salt: string;
 }
 
-/** For keys that have proven themselves in a step that is blocked, so that the vendor's tool can switch them off. */
+/** For keys that have proven themselves in a step that is blocked, so that the vendor's tool can disable them. */
 export async function recordPairProofs(occasion: Occasion, keys: readonly KeyRecord[]): Promise<void> {
   const lines = keys.map((key) => ({ key: viewOf(key), isCertified: false, pairProof: proofBy(key, occasion.salt) }));
   await writeLastingLines(occasion.home, occasion, lines, 'pair-proofs');
@@ -64,7 +64,7 @@ export async function recordRefutedProofs(
 ): Promise<void> {
   const lines = checked.flatMap((line) => {
     if (!('key' in line) || line.result?.finding !== 'other-key') return [];
-    // If the key is switched off, the finding may be about its copy, and the key could not prove itself again.
+    // If the key is disabled, the finding may be about its copy, and the key could not prove itself again.
     if (!line.key.uses.includes('sign') && !line.key.uses.includes('derive')) return [];
     return ledger.find(line.key)?.pairProof === undefined ? [] : { key: line.key, isCertified: false, pairProof: null };
   });

@@ -133,7 +133,7 @@ function isDoneSince({ ledger, entry, result: { finding, file }, fact }: Checked
   const isLater = (run: (Moment & { readonly state: string }) | undefined): boolean =>
     run?.state === 'done' && outranks(run, fact);
   if (file === undefined) return entry.outcomes.some(isLater);
-  // A run that only switches the key off does nothing for a file that needs it.
+  // A run that only disables the key does nothing for a file that needs it.
   return !isStillListed(ledger, entry, ledger.files.pathOf(file), finding) || isLater(ledger.files.stateOf(file));
 }
 

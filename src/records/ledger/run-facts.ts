@@ -183,7 +183,7 @@ class RunFacts {
   /** Maps the index of an item to the moment at which its key was destroyed. */
   readonly #destroyed = new Map<number | null, Dated>();
   readonly #compared = new Map<number | null, Fingerprint>();
-  /** Maps the ids of the steps that switch off uses to the indexes of the items for which they have begun. */
+  /** Maps the ids of the steps that disable uses to the indexes of the items for which they have begun. */
   readonly #switched = new Map<string, Set<number | null>>();
   /** The items for which the run has begun to record that their keys are unused. */
   readonly #stated = new Map<
@@ -671,7 +671,7 @@ class RunFacts {
   #noteHalf({ entry, stored, ending }: KeyItem): void {
     const { source } = stored.item;
     if (!this.#has('encryption-off') || source.kind !== 'key') return;
-    // If the operator skips a public key that nobody can switch off, step 1 must not be due for ever.
+    // If the operator skips a public key that nobody can disable, step 1 must not be due for ever.
     if (ending === 'left-out' && entry.hasFixedUses) return;
     if (entry.locator.class === 'public') this.#publicKeys.set(entry, source.otherHalf ?? entry.locator);
     if (ending !== 'done' && ending !== 'found') return;
@@ -694,7 +694,7 @@ class RunFacts {
   #addPairProof({ entry, stored, record, ending, fact }: KeyItem): void {
     const isFirstStep = this.#has('encryption-off');
     if (record.class !== 'private' || !(isFirstStep || this.#has('decryption-off'))) return;
-    // A key that has passed the gate of the run has given its proof, even if the device then refuses to switch it off.
+    // A key that has passed the gate of the run has given its proof, even if the device then refuses to disable it.
     const hasPassed =
       ending === 'done' || ending === 'found' || (ending === 'failed' && this.#compared.has(stored.item.index));
     if (hasPassed && stored.item.gate === 'proven') addProofOfStep(entry, record, this.#planned);

@@ -9,12 +9,12 @@ import type { Finding } from './findings.ts';
 import type { Ledger } from './ledger.ts';
 import type { CheckResult } from './records.ts';
 
-/** Returns the runs that have switched off these uses, and that nobody has rolled back. */
+/** Returns the runs that have disabled these uses, and that nobody has rolled back. */
 export const switchingRuns = (...steps: readonly (SwitchOff | undefined)[]): readonly string[] =>
   steps.flatMap((step) => (step?.state === 'off' ? (step.by.run ?? []) : []));
 
 /**
- * Returns the steps that have switched off the public keys of this key. Step 1 may have changed only these keys, or
+ * Returns the steps that have disabled the public keys of this key. Step 1 may have changed only these keys, or
  * may have changed them in another run than the private key. Until it is rolled back, a new copy could not encrypt.
  */
 export const stepsOfPublicKeys = ({ publicKeys = [] }: KeyEntry): readonly (SwitchOff | undefined)[] =>
@@ -26,8 +26,8 @@ export const rollbacksOf = (runs: readonly string[]): string =>
 /** No run is known if somebody has changed the key by hand, or if the state directory comes from an older backup. */
 export const wayToSwitchOn = (runs: readonly string[]): string =>
   runs.length === 0
-    ? 'no run in this state directory has switched that off, so switch it on with the tools of the device, and repeat the command'
-    : `switch it on again first: ${rollbacksOf(runs)}`;
+    ? 'no run in this state directory has disabled that, so enable it with the tools of the device, and repeat the command'
+    : `enable it again first: ${rollbacksOf(runs)}`;
 
 /** With these findings, the key has to be copied or replaced again. */
 const WITHOUT_COPY: readonly Finding[] = ['only-here', 'other-key', 'not-comparable', 'lost-successor'];
@@ -82,7 +82,7 @@ export const runsOf = (ways: readonly WayBack[]): readonly string[] => [
 ];
 
 /**
- * For a migration back to the device from which the keys have come. Returns the runs that have switched off the
+ * For a migration back to the device from which the keys have come. Returns the runs that have disabled the
  * originals there. `isWanted` gets the name that a key has on the device `from`.
  */
 export function runsBeforeReturn(
@@ -125,4 +125,4 @@ export function hasComeFrom(ledger: Ledger, key: Locator, serials: readonly stri
 }
 
 export const returnAdvice = (runs: readonly string[]): string =>
-  `An earlier retirement has switched off the keys to which you return. Switch them on again with: ${rollbacksOf(runs)}`;
+  `An earlier retirement has disabled the keys to which you return. Enable them again with: ${rollbacksOf(runs)}`;

@@ -17,7 +17,7 @@ export const worksAgain = (key: KeyRecord | KeyView, ledger: Ledger): boolean =>
 
 export function workingAgainNote(device: string, keys: readonly (KeyRecord | KeyView)[]): string {
   const which = `${quantity(keys.length, 'retired key')} (${firstNames(keys.map(shownName), 3)})`;
-  return `Somebody has switched on ${which} on ${device} again, so the waiting time no longer counts. Find out who needs such a key, and then repeat the retirement. Step 2 starts a new waiting time.`;
+  return `Somebody has enabled ${which} on ${device} again, so the waiting time no longer counts. Find out who needs such a key, and then repeat the retirement. Step 2 starts a new waiting time.`;
 }
 
 export async function recordWorking(home: string, { keys, ...sighting }: Sighting): Promise<void> {

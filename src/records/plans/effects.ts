@@ -143,14 +143,14 @@ function keptSentences(effects: readonly CountedEffect[]): readonly string[] {
 export function oldKeysSentence(from: string, effects: readonly EffectKind[]): string {
   const here = effects.filter(({ device }) => device === from);
   if (here.some(({ fate }) => fate === 'unknown'))
-    return `keyferry itself switches off and destroys no key on ${from}, but cannot predict every step that runs there.`;
+    return `keyferry itself disables and destroys no key on ${from}, but cannot predict every step that runs there.`;
   if (here.some(({ fate, switchesOff }) => fate === 'destroyed' || switchesOff))
-    return `A playbook would switch off or destroy keys on ${from}, so its stage is blocked.`;
+    return `A playbook would disable or destroy keys on ${from}, so its stage is blocked.`;
   const changed = [...new Set(here.flatMap(({ attribute }) => attribute ?? []))];
   const changes = changed.length === 0 ? '' : ` These attributes of its keys are changed: ${changed.join(', ')}.`;
   const hasOthers = here.some(({ fate, attribute }) => fate === 'changed' && attribute === undefined);
   const others = hasOthers ? ` The stages name further changes on ${from}.` : '';
-  return `No key on ${from} is switched off or destroyed.${changes}${others}`;
+  return `No key on ${from} is disabled or destroyed.${changes}${others}`;
 }
 
 export const lastingEffectLines: typeof effectLines = (effects = []) =>

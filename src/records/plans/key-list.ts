@@ -63,7 +63,7 @@ export type KeyList =
    */
   | {
       readonly found: ReadonlyMap<string, Listing>;
-      /** If true, a private key does not take its public key along if that cannot be switched off. */
+      /** If true, a private key does not take its public key along if that cannot be disabled. */
       readonly skipsFixedHalves?: boolean;
     };
 

@@ -40,7 +40,7 @@ export interface PlanItem {
   /** The positions of the notes that only repeat what the plan is for. Absent if the item has no notes. */
   readonly routineNotes?: readonly number[] | undefined;
   /**
-   * The answer of the gate for a key that the run switches off or destroys. proven: it has another way. only-here: it
+   * The answer of the gate for a key that the run disables or destroys. proven: it has another way. only-here: it
    * has none, and the playbook claims none. overridden: the gate refused, and the operator overrode it.
    */
   readonly gate?: 'proven' | 'only-here' | 'overridden';
@@ -48,9 +48,9 @@ export interface PlanItem {
   readonly hasSubstitute?: true;
   /** For a replaced signing key: the statement that nobody needs its signatures. */
   readonly trust?: string;
-  /** True if the run switches off a replaced signing key that lacks this statement. */
+  /** True if the run disables a replaced signing key that lacks this statement. */
   readonly isTrustOpen?: true;
-  /** For a key that cannot be switched off: the statement that no application uses it. */
+  /** For a key that cannot be disabled: the statement that no application uses it. */
   readonly unused?: string;
   /**
    * Names of `allow_lost`. For a key that the run destroys: all that its copy or successor lacks. For a key that the
@@ -256,7 +256,7 @@ export interface PlanHead extends StoredWarnings {
   readonly notable?: readonly string[];
   /** The statements of the items about trust, as sentences for the approvers. Absent if there are none. */
   readonly trustStatements?: readonly string[];
-  /** Set if the plan retires keys that cannot be switched off: their number, and sentences for the approvers. */
+  /** Set if the plan retires keys that cannot be disabled: their number, and sentences for the approvers. */
   readonly workingKeys?: { readonly count: number; readonly sentences: readonly string[] };
   /** For a plan that destroys keys: sentences that count what the gate has relied on. Approvers sign them. */
   readonly grounds?: readonly string[];

@@ -103,13 +103,13 @@ export const nounOf = (head: Steps): Work['noun'] => workOf(head).noun;
 
 /** A key is not retired yet while it still decrypts. */
 export const RETIREMENT_STEPS = {
-  'decryption-off': verbs('Switch off', 'switched off', 'Switching off keys'),
+  'decryption-off': verbs('Disable', 'disabled', 'Disabling keys'),
   unused: verbs('Record as unused', 'recorded as unused', 'Recording keys as unused'),
   'encryption-off': {
     ask: 'Stop encrypting and signing with',
     will: 'stop encrypting and signing',
     not: 'limited to decrypting',
-    now: 'Switching off encryption',
+    now: 'Disabling encryption',
   },
 } as const;
 
@@ -168,7 +168,7 @@ export const SCHEDULED_WORDS = [
 const UNDO_WORDS = {
   copies: DELETION,
   results: DELETION,
-  usage: ['its usage is on again', 'its usage was on already', 'switch its usage on again'],
+  usage: ['its usage is on again', 'its usage was on already', 'enable its usage again'],
   files: ['the old file is back', 'the old file was back already', 'put the old file back'],
 } as const;
 
@@ -235,7 +235,7 @@ export const nothingToDo = (plan: Steps): string =>
   plan.each.length === 0 ? 'only steps that run once' : `no ${nounOf(plan)}s to ${verbsOf(plan).will}`;
 
 /**
- * Returns the devices that a rollback or a cancellation of the run needs. A run that only switches off uses reads its
+ * Returns the devices that a rollback or a cancellation of the run needs. A run that only disables uses reads its
  * other devices, and they may be lost by now.
  */
 export function devicesToUndo(plan: PlanHead): PlanHead['devices'] {

@@ -126,7 +126,7 @@ export interface Defects {
    * C_SetAttributeValue refuses to change how a key can be used, although CKA_MODIFIABLE is true. PKCS#11 allows this.
    */
   readonly fixedUsage?: boolean;
-  /** C_SetAttributeValue switches uses of a key off, but never on. */
+  /** C_SetAttributeValue disables uses of a key, but never on. */
   readonly oneWayUsage?: boolean;
   /** The token has CKF_WRITE_PROTECTED: its objects can be used, but nothing can be created, changed or deleted. */
   readonly writeProtected?: boolean;
@@ -180,7 +180,7 @@ export interface Personality {
   /** The lengths of RSA keys that the device takes, and its return values for others. Absent: all lengths. */
   readonly rsaBits?: Readonly<Record<'min' | 'max' | 'publicRefusal' | 'privateRefusal', number>>;
   readonly lackingAttributes?: readonly LackingRow[];
-  /** True if the template of a public key fails with CKR_TEMPLATE_INCONSISTENT when it switches on CKA_DERIVE. */
+  /** True if the template of a public key fails with CKR_TEMPLATE_INCONSISTENT when it enables CKA_DERIVE. */
   readonly refusesPublicDerive?: boolean;
   /** A template with a longer label fails with CKR_ATTRIBUTE_VALUE_INVALID. Absent: no limit. */
   readonly maxLabelBytes?: number;
@@ -191,7 +191,7 @@ export interface Personality {
   /** True if CKA_PRIVATE is always true, even if the template says otherwise. */
   readonly alwaysPrivate?: boolean;
   /**
-   * True if the template of a secret key must switch on CKA_SENSITIVE and CKA_PRIVATE, as on Luna Cloud HSM (Luna SDK
+   * True if the template of a secret key must enable CKA_SENSITIVE and CKA_PRIVATE, as on Luna Cloud HSM (Luna SDK
    * guide, `design/attribute_defaults.htm`). The simulator refuses others with CKR_TEMPLATE_INCONSISTENT.
    */
   readonly needsProtectedSecrets?: boolean;

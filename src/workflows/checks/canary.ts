@@ -2,7 +2,7 @@
  * Sends a throw-away key, the canary, before the first real key moves. It is generated on the source, transferred by
  * the same steps as real keys, compared, and deleted on both sides. Some HSMs give a mechanism number a different
  * meaning, and the canary shows this. One more canary follows for each other kind of key in the plan, and each is
- * deleted before the next one is generated. In a run that retires keys, the usage of the canary is switched off and on
+ * deleted before the next one is generated. In a run that retires keys, the usage of the canary is disabled and on
  * again, because a device may refuse either.
  *
  * A canary that fails ends the run. But a run that leaves out blocked keys goes on with the kinds that have passed.
@@ -163,7 +163,7 @@ function inWords(run: CanaryRun, canary: Canary, result: Result): string {
   if ([...run.devices.values()].some(({ description }) => description.capabilities.schedulesDeletion))
     return `a ${nameOf(canary)} has passed all steps; where it cannot be deleted at once, its deletion is scheduled`;
   return isRetiring(run)
-    ? 'the usage of a throw-away key was switched off and on again, and the key was deleted'
+    ? 'the usage of a throw-away key was disabled and enabled again, and the key was deleted'
     : `a ${nameOf(canary)} was moved by all steps and deleted again`;
 }
 
@@ -210,7 +210,7 @@ async function send(
   const isUndone = (await undo(run, transfer)) === 'undone';
   await undo(run, creation);
   if (retires && verdict === 'done' && !isUndone) {
-    const reason = `${key.device} switched off the usage of the throw-away key, but not on again; no real key was changed`;
+    const reason = `${key.device} disabled the usage of the throw-away key, but not on again; no real key was changed`;
     return { failure: null, reason };
   }
   const leftOut = whyWorkIsLeftOut(work, ({ id }) => transfer.whyLeftOut(id));
@@ -228,7 +228,7 @@ function createdKey({ steps }: SequenceContext, { id }: Step): KeyRef | null {
 }
 
 /**
- * An earlier process may have switched off the usage of its canary. What the canary could do before is then no longer
+ * An earlier process may have disabled the usage of its canary. What the canary could do before is then no longer
  * known, so it cannot show the way back. The run generates another one.
  */
 async function deleteCanary(run: CanaryRun, creation: SequenceContext): Promise<void> {

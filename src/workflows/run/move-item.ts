@@ -102,7 +102,7 @@ export function itemMover(run: RunContext, prepared: Scope['steps']): MoveItem {
       for (const [step, outputs] of Object.entries(context.steps))
         if (!Object.hasOwn(prepared, step)) wipeClearKeys(outputs);
     });
-    // A private key shows that it is switched off only when it is compared with its copy.
+    // A private key shows that it is disabled only when it is compared with its copy.
     const isUncompared = context.failure?.code === 'capability-missing' && (verdict === 'failed' || context.whyKept);
     const switchedOff = isUncompared ? await switchedOffIn(run, item) : null;
     if (switchedOff !== null) return await leaveToNewPlan(run, item, switchedOff, 'arrived');

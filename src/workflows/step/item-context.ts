@@ -43,7 +43,7 @@ export const sourceRole = ({ over }: Playbook): string => (over?.kind === 'keys'
 
 /**
  * Reads the fingerprint of the source key now. Rejects with `key-stale` if the key has changed since the plan was made.
- * At that point, nothing has been done with the key. If the run itself has switched off the use that computed the
+ * At that point, nothing has been done with the key. If the run itself has disabled the use that computed the
  * planned fingerprint, only the name of the key is compared.
  */
 export async function readSource(run: ItemRun, record: KeyRecord): Promise<SourceKey> {
@@ -64,7 +64,7 @@ export async function readSource(run: ItemRun, record: KeyRecord): Promise<Sourc
   throw new KeyferryError('key-stale', message, { device: settings.name });
 }
 
-/** The source key cannot prove its material, because a use was switched off after the plan. */
+/** The source key cannot prove its material, because a use was disabled after the plan. */
 export class SwitchedOffSource extends KeyferryError {
   constructor(message: string, device: string) {
     super('key-stale', message, { device, hint: 'Make a new plan. It finds the copies that exist already.' });

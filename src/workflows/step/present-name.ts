@@ -14,7 +14,7 @@ type Doubts = ReadonlyMap<string, Locator>;
 const SEARCHES = new WeakMap<BoundDevice, Promise<Doubts>>();
 
 /**
- * Returns null if the key has no other name. A hint is enough, because a key that is switched off can give its proof
+ * Returns null if the key has no other name. A hint is enough, because a key that is disabled can give its proof
  * only after the rollback.
  */
 export async function presentNameOf(run: GatedRun, holder: BoundDevice, planned: Locator): Promise<Locator | null> {
@@ -38,7 +38,7 @@ async function searchOn(old: BoundDevice, { gate: { ledger }, devices }: GatedRu
     return entry === undefined ? [] : [[locatorName(entry.locator), locator] as const];
   });
   const doubts = new Map(hinted);
-  // If two keys may be the recorded one, neither is switched on.
+  // If two keys may be the recorded one, neither is enabled.
   for (const [name, locator] of hinted) if (doubts.get(name) !== locator) doubts.delete(name);
   return doubts;
 }

@@ -3,7 +3,7 @@
  *
  * 1. calls/approval-gate.ts waits for people who have to approve the step.
  * 2. calls/quotas.ts waits until the device accepts another call.
- * 3. pass-gate.ts asks the gate before a key is destroyed or switched off.
+ * 3. pass-gate.ts asks the gate before a key is destroyed or disabled.
  * 4. device-call.ts writes the intent, calls the device and writes the outcome. A call that only reads needs neither.
  * 5. calls/timeout.ts limits the time for the answer. reconcile-call.ts finds out what happened if none came.
  * 6. `judgeFailure` decides what an error means for the key. calls/retry.ts says when a refused call is repeated.

@@ -154,7 +154,7 @@ export async function undoStep(run: UndoRun, { step, outputs }: CreatedObject, i
     run.leftovers.add(
       step.target,
       describeObject(value),
-      `${step.spec.effect === 'create' ? 'could not be deleted' : 'was not switched on again'}: ${failure.message}`,
+      `${step.spec.effect === 'create' ? 'could not be deleted' : 'was not enabled again'}: ${failure.message}`,
     );
   }
   return isClean;

@@ -106,7 +106,7 @@ describe('a cluster with a PKCS#11 module and cloudhsm-cli', () => {
 
   it('passes on a refusal of the tool, and reports that nothing changed', async () => {
     const { device } = await aFixture();
-    const args = { username: 'alice', role: 'crypto-user', password: new Secret('correct-horse') };
+    const args = { username: 'auditor', role: 'crypto-user', password: new Secret('correct-horse') };
     const { expectation } = await device.expect({ action: 'create-user', args }, null);
     await expect(device.perform({ action: 'create-user', args, expectation })).rejects.toMatchObject({
       code: 'device-refused',

@@ -38,7 +38,7 @@ function aFixture(devices: Readonly<Record<string, string>>): Fixture {
   const lines = Object.entries(devices).map(([name, values]) => `  ${name}: { ${values} }`);
   writeFileSync(join(dir, 'devices.yaml'), ['devices:', ...lines, ''].join('\n'), { mode: 0o600 });
   for (const folder of ['keys', 'quorum']) mkdirSync(join(dir, folder), { mode: 0o700 });
-  const run = commandsIn(dir, { NEW_PASSWORD: 'password-of-alice' }).run;
+  const run = commandsIn(dir, { NEW_PASSWORD: 'password-of-auditor' }).run;
   const done = async (...args: string[]) => {
     const { code, stdout, stderr } = await run(...args);
     expect(code, `${args.join(' ')}\n${stderr}\n${stdout}`).toBe(0);
@@ -128,7 +128,7 @@ describe('quorum-create-user', () => {
   const DEVICES = { cluster: asUser('crypto_user3') };
   const PLAYBOOK = shipped('quorum-create-user');
   const INPUTS = [
-    'username=alice',
+    'username=auditor',
     'password=env:NEW_PASSWORD',
     'officer1_key=officer1.pem',
     'officer2_key=officer2.pem',
@@ -149,7 +149,7 @@ describe('quorum-create-user', () => {
     const cluster = await openState(dir);
     const users = cluster.nodes.map((node) => {
       expect(node.quorumTokens()).toEqual([]);
-      node.login('CU', 'alice', 'password-of-alice').logout();
+      node.login('CU', 'auditor', 'password-of-auditor').logout();
       return node.users();
     });
     expect(cluster.syncCheck()).toEqual([]);
@@ -172,7 +172,7 @@ describe('quorum-create-user', () => {
     const secrets = inputs.slice(2, 4);
     const officer = new OfficerAtTerminal(join(automatic.dir, 'state/users'), {
       login: PASSWORD,
-      typed: 'password-of-alice',
+      typed: 'password-of-auditor',
     });
     let run = await automatic.run('run', PLAYBOOK, ...inputs, '--yes', '--json');
     for (let waits = 0; run.code === 4 && waits < 3; waits += 1) {
@@ -198,7 +198,7 @@ describe('quorum-create-user', () => {
       devices: { cluster: device },
       filled: () => ({
         ...{ 'crypto user': 'crypto_user3', password: PASSWORD, officer: 'officer1' },
-        ...{ 'password of the officer': PASSWORD, 'new password of alice': 'password-of-alice' },
+        ...{ 'password of the officer': PASSWORD, 'new password of auditor': 'password-of-auditor' },
       }),
       meanwhile: (shown) => {
         if (signings > 0 || !/"filepath": "\S*quorum\/user\.token"/.test(shown)) return;
@@ -215,7 +215,7 @@ describe('quorum-create-user', () => {
     });
     expect(signings).toBe(1);
     for (const part of parts) expect(isClean(part), part.shown).toBe(true);
-    expect(parts.map(({ shown }) => shown).join('\n')).not.toContain('password-of-alice');
+    expect(parts.map(({ shown }) => shown).join('\n')).not.toContain('password-of-auditor');
     expect(await usersIn(ceremony.dir)).toEqual(await usersIn(automatic.dir));
   });
 
@@ -233,13 +233,13 @@ describe('quorum-create-user', () => {
       devices: { cluster: device },
       filled: () => ({
         ...{ 'crypto user': 'crypto_user3', password: PASSWORD, officer: 'officer1' },
-        ...{ 'password of the officer': PASSWORD, 'new password of alice': 'password-of-alice' },
+        ...{ 'password of the officer': PASSWORD, 'new password of auditor': 'password-of-auditor' },
       }),
     });
     const made = parts.find(({ shown }) => shown.includes('user create'));
     expect(made?.shown).toContain('Quorum approval is required for this operation');
     const cluster = await openState(ceremony.dir);
-    expect(cluster.nodes.some((node) => node.users().some(({ name }) => name === 'alice'))).toBe(false);
+    expect(cluster.nodes.some((node) => node.users().some(({ name }) => name === 'auditor'))).toBe(false);
     await cluster.close();
   });
 });

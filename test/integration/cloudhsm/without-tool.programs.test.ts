@@ -7,7 +7,7 @@ import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 test('a cluster that cannot show quorums and users can go only after a consent and a decision', async () => {
   const dir = folderOfTest();
-  const { module, pin, conf } = makeSoftHsmToken({ dir, label: 'source', pin: 'anna:password-1' });
+  const { module, pin, conf } = makeSoftHsmToken({ dir, label: 'source', pin: 'admin1:password-1' });
   makeSoftHsmToken({ dir, label: 'target', pin });
   const env = { SOFTHSM2_CONF: conf, PIN: pin };
   const key = '--keygen --key-type AES:32 --label orders --id 01 --extractable --sensitive --private'.split(' ');

@@ -200,7 +200,7 @@ test('a backup blocks if its key pair was deleted, by hand or by a run', async (
   for (const name of readdirSync(fixture.folder)) rmSync(join(fixture.folder, name));
   await fixture.open('source');
   expect(await blocks()).toBe('');
-  await fixture.summaryAt('source', ...CLOSE, '--override', 'Anna gives this backup up');
+  await fixture.summaryAt('source', ...CLOSE, '--override', 'Operations gives this backup up');
   fixture.editDevices(/ {2}target: .*\n/, '');
   expect(await blocks()).toMatch(/^run \S+ has deleted the key pair "pair"/);
 });

@@ -13,7 +13,7 @@ type Conversion = (text: string, isText: boolean) => string;
 /** The texts are bytes in Latin-1. Line ends change as with sed, which treats binary files as text too. */
 const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   'CR LF': (text) => text.replaceAll('\n', '\r\n').replace(/[^\n]$/, '$&\r'),
-  'a byte order mark and a comment': (text) => `\xef\xbb\xbf# gepr\xc3\xbcft von Anna\n${text}`,
+  'a byte order mark and a comment': (text) => `\xef\xbb\xbf# gepr\xc3\xbcft von Operations\n${text}`,
   'comments, blank lines and spaces everywhere': (text, isText) =>
     isText ? text.replaceAll(/^# .*\n/gm, '').replaceAll('\n', ' \n\n# checked\n') : text,
   'UTF-16': (text, isText) => (isText ? Buffer.from(`\ufeff${text}`, 'utf16le').toString('latin1') : text),

@@ -31,7 +31,7 @@ function places(): Readonly<Record<'london' | 'berlin' | 'stranger', Place>> & {
     openssl('genpkey', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256', '-out', 'signing.key');
     openssl('pkey', '-in', 'signing.key', '-pubout', '-out', `${place.name}.pem`);
     place.fixture.write('signing.key', readFileSync(join(place.fixture.dir, 'signing.key')));
-    const people = ['anna', 'bert'].map((name) => {
+    const people = ['admin1', 'admin2'].map((name) => {
       openssl('genpkey', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256', '-out', `${name}.key`);
       openssl('pkey', '-in', `${name}.key`, '-pubout', '-out', `${name}.pem`);
       return `  ${name}: { public-key: ${name}.pem }\n`;

@@ -27,7 +27,7 @@ async function withBackup(more: string): Promise<MigrationFixture> {
   return fixture;
 }
 
-test.each(['', ', signing-key: anna.key'])('a file that somebody has added needs consent%s', async (signing) => {
+test.each(['', ', signing-key: admin1.key'])('a file that somebody has added needs consent%s', async (signing) => {
   const fixture = await withBackup(signing);
   describeParcel(fixture, '');
   await backUp(fixture, 'theirs-', '--home', 'other');
@@ -41,10 +41,10 @@ test.each(['', ', signing-key: anna.key'])('a file that somebody has added needs
 });
 
 test('without the state directory, a signed backup is restored once signed-by names its signer', async () => {
-  const fixture = await withBackup(', signing-key: anna.key');
+  const fixture = await withBackup(', signing-key: admin1.key');
   describeParcel(fixture, '');
   expect(await screenOf(fixture, ...RESTORE, '--home', 'new')).toMatch(/^exit 3.*add signed-by to parcel/);
-  describeParcel(fixture, ', signed-by: [anna.pem]');
+  describeParcel(fixture, ', signed-by: [admin1.pem]');
   await fixture.json(0, ...RESTORE, '--home', 'new');
   expect(await fixture.labels('target')).toEqual(['h', 'ours-0001']);
 });

@@ -20,7 +20,7 @@ signer,signer-2027,second
 const LISTS = `keys: keys.csv
 data: files.csv
 ${trusting('signer')}
-inputs: { wrapping_bits: 2048, subject: "CN={label}", elsewhere: "no other data, says Anna Berg" }`;
+inputs: { wrapping_bits: 2048, subject: "CN={label}", elsewhere: "no other data, says Security office" }`;
 const FILES = ['a.bin', 'b.bin', 'c.bin'];
 
 const token = (name: string, label: string): string =>
@@ -82,7 +82,7 @@ test('the main job ends without --override, and the new token reads every file',
   expect(work(await fixture.migrate(0, '--allow-plaintext', '--cut-over'))).toEqual({ data: 3, 'cut-over': 3 });
   const open = await fixture.keyferry('check');
   expect([open.code, open.stdout]).toEqual([5, expect.stringContaining('settings')]);
-  fixture.write('leave.csv', 'label,by,reason\nsettings,Anna Berg,only the old client reads it\n');
+  fixture.write('leave.csv', 'label,by,reason\nsettings,Security office,only the old client reads it\n');
   fixture.describe(`${LISTS}\nleave: leave.csv`);
 
   for (const step of [1, 2]) await fixture.retire(0, step);

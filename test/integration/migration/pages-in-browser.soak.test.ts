@@ -29,7 +29,7 @@ const PATIENCE = { timeout: 300_000 };
 /** In CSS pixels, which are 1/96 inch. A4 paper is 210 mm wide and has two margins of 16 mm. */
 const PAPER_WIDTH = Math.floor(((210 - 32) / 25.4) * 96);
 
-const session = { pid: 1, host: 'vault-1', operator: 'alice', version: '0.1.0' };
+const session = { pid: 1, host: 'vault-1', operator: 'auditor', version: '0.1.0' };
 const items = Array.from({ length: KEYS }, (_, index) => aPlanItem(index, aRecord(`payments-${index}`)));
 
 let dir: string;
@@ -70,7 +70,7 @@ async function pageOfRun(
   const request = { generation: 1, step: 'arrived', quorum: 1, nonce: '0a', expiresAt: record.startedAt };
   const approvals = {
     ...record.approvals,
-    records: [{ state: 'granted' as const, request, approvers: ['bob'], earlier: [] }],
+    records: [{ state: 'granted' as const, request, approvers: ['custodian'], earlier: [] }],
   };
   const page = (await collect(htmlReport(change({ ...record, approvals }), { isLive }))).join('\n');
   await journal.close();
@@ -83,7 +83,7 @@ describe('the report page', () => {
     const loaded = await page.evaluate<number>("performance.getEntriesByType('navigation')[0].loadEventEnd");
     process.stderr.write(`Chromium loaded a report of ${KEYS} keys in ${Math.round(loaded)} ms\n`);
     expect(await page.evaluate('document.body.innerText')).toMatch(
-      /50 of 10,000 keys moved, and 2 keys need attention[\s\S]*Witness: bob/,
+      /50 of 10,000 keys moved, and 2 keys need attention[\s\S]*Witness: custodian/,
     );
     expect(await page.evaluate(LABELS)).toHaveLength(200);
 
@@ -128,7 +128,7 @@ describe('the report page', () => {
       });
       expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(PAPER_WIDTH);
       const printed = await page.evaluate('document.body.innerText');
-      expect(printed).toMatch(/no such key[\s\S]*Signatures[\s\S]*SHA-256[\s\S]*Operator: alice/);
+      expect(printed).toMatch(/no such key[\s\S]*Signatures[\s\S]*SHA-256[\s\S]*Operator: auditor/);
       expect(printed).not.toContain('All keys');
     },
   );

@@ -16,7 +16,7 @@ import { SOURCE_PIN, softHsmMigration, TARGET_PIN } from '../../support/modules/
 import { atDay, filesUnder } from '../../support/playbooks/playbook-fixture.ts';
 import { sized, soakTest } from '../../support/runner/sizes.ts';
 
-const STATED = 'elsewhere: "no other data, says Anna Berg"';
+const STATED = 'elsewhere: "no other data, says Security office"';
 
 const token = (name: string, label: string) =>
   `  ${name}: { adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${label}, pin: { env: ${name.toUpperCase()}_PIN } }\n`;
@@ -48,7 +48,7 @@ async function retireAll(
   expect([await fixture.labels('source'), (await fixture.labels('target')).length]).toEqual([[], keys]);
   expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
   expect(await fixture.migrate(0)).toMatchObject({ state: 'done', runs: [] });
-  await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+  await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
   expect(readdirSync(join(fixture.dir, 'evidence'))).toContain('VERIFY.txt');
 }
 

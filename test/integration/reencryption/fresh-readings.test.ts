@@ -78,9 +78,9 @@ test('a command keeps its ledger only until somebody writes a run, a record or a
 test('links are followed also in a folder that is listed because it has many files', () => {
   const fixture = new MigrationFixture();
   symlinkSync('.', join(fixture.dir, 'here'));
-  symlinkSync('anna.pem', join(fixture.dir, 'link'));
+  symlinkSync('admin1.pem', join(fixture.dir, 'link'));
   const names = new FileNames();
   for (let visit = 0; visit < 150; visit += 1)
-    for (const name of ['anna.pem', 'link'])
-      expect(names.realPath(join(fixture.dir, 'here', name))).toBe(join(fixture.dir, 'anna.pem'));
+    for (const name of ['admin1.pem', 'link'])
+      expect(names.realPath(join(fixture.dir, 'here', name))).toBe(join(fixture.dir, 'admin1.pem'));
 });

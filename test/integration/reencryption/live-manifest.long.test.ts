@@ -231,10 +231,10 @@ describe('the update of a manifest', () => {
     await withOldDescriptor('r+', async (descriptor, text) => {
       rewriteFile();
       WAYS['in place']();
-      writeThrough(descriptor, text.replace('\n', ',owner\n').replace(/^(file-a,.*)$/m, '$1,anna'));
+      writeThrough(descriptor, text.replace('\n', ',owner\n').replace(/^(file-a,.*)$/m, '$1,admin1'));
     });
     await update();
-    expect(textOf(NEW)).toContain(`${rowWith(IV).trim()},anna\n`);
+    expect(textOf(NEW)).toContain(`${rowWith(IV).trim()},admin1\n`);
   });
 
   test.each(

@@ -145,7 +145,7 @@ soakTest('after single playbooks, the consent is given on the command line', asy
   await project.json(0, 'run', 'replace-keys', '-i', 'prefix=kek-', '--yes');
   await project.json(0, 'run', 'reencrypt-data', '-i', 'manifest=files.csv', '--allow-plaintext', '--yes');
   await project.json(0, 'run', 'commit-data', '-i', 'manifest=files.csv', '--yes');
-  const check = ['check', 'source', 'target', '-i', 'elsewhere=no other data, says Anna Berg'];
+  const check = ['check', 'source', 'target', '-i', 'elsewhere=no other data, says Security office'];
   const refused = await project.json(5, ...check, '--items');
   expect(refused.counts).toMatchObject({ 'old-version': 2 });
   const [word] = /unconfirmed:\w+/.exec(JSON.stringify(refused)) ?? [];

@@ -49,9 +49,9 @@ it('a run re-wraps data keys in plaintext only if the operator allows it', async
 });
 
 it('a run may add the usage wrap or unwrap to keys for its duration, after an approval', async () => {
-  const alice = approvers.person('alice');
-  writeFileSync(fixture.path('alice.pem'), alice.pem);
-  writeFileSync(fixture.path('devices.yaml'), 'approvers:\n  alice: { public-key: alice.pem }\n', { flag: 'a' });
+  const auditor = approvers.person('auditor');
+  writeFileSync(fixture.path('auditor.pem'), auditor.pem);
+  writeFileSync(fixture.path('devices.yaml'), 'approvers:\n  auditor: { public-key: auditor.pem }\n', { flag: 'a' });
   fixture.add('data-only-key', 'aes-cbc-nopad', { row: { key: 'data-only' } });
   fixture.writeManifest();
   const usage = async () => {
@@ -71,8 +71,8 @@ it('a run may add the usage wrap or unwrap to keys for its duration, after an ap
     expect((await run('approval-request', '--out', folder)).code).toBe(0);
     for (const name of readdirSync(folder)) {
       const signature = join(folder, `${name}.sig`);
-      writeFileSync(signature, alice.sign(readFileSync(join(folder, name), 'utf8')));
-      const approval = await run('approve', String(lastJson(result).run), '--as', 'alice', '--signature', signature);
+      writeFileSync(signature, auditor.sign(readFileSync(join(folder, name), 'utf8')));
+      const approval = await run('approve', String(lastJson(result).run), '--as', 'auditor', '--signature', signature);
       expect(approval.code, approval.stderr).toBe(0);
     }
     result = await run('resume');

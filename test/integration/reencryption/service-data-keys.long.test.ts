@@ -46,7 +46,7 @@ test('migrate takes the data keys under every algorithm of a YubiHSM to successo
   );
   await fixture.json(0, 'verify');
 
-  // A later command neither needs the old files, nor trusts a key that is switched off.
+  // A later command neither needs the old files, nor trusts a key that is disabled.
   rmSync(join(fixture.dir, 'aes-cbc.key.original'));
   expect((await fixture.migrate(4)).stages.flatMap(({ blocked }) => blocked)).toEqual([]);
   await fixture.kms('DisableKey', { KeyId: fixture.rows()[0]?.key });

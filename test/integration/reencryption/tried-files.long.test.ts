@@ -243,7 +243,7 @@ test.each([OLD_KEY, 'mistyped'])('a row with the key %s in the new manifest alon
 test('a retired key that may read an unconverted file is in the overview, and stays without its state', async () => {
   const fixture = new MigrationFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
   await fixture.fill('archive-', 2);
-  const inputs = 'inputs: { elsewhere: "no other data, says Anna Berg", allow_lost: "sign,verify,wrap,unwrap" }';
+  const inputs = 'inputs: { elsewhere: "no other data, says Security office", allow_lost: "sign,verify,wrap,unwrap" }';
   fixture.describe(inputs);
   await fixture.migrate(0);
   for (const step of [1, 2]) await fixture.retire(0, step);

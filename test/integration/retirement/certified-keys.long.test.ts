@@ -17,7 +17,7 @@ import { MigrationFixture, simulated, waits } from '../../support/migration/migr
 import { everyNth, soakTest } from '../../support/runner/sizes.ts';
 
 const authority = new Authority('Example CA');
-const inputs = (more = '') => `inputs: { elsewhere: "no other data, says Anna Berg", ${more} }`;
+const inputs = (more = '') => `inputs: { elsewhere: "no other data, says Security office", ${more} }`;
 
 async function withCertifiedKey(target: string, isExportable: boolean) {
   const devices = simulated('source', 'pkcs11') + simulated('target', target) + simulated('spare', 'cloudhsm');
@@ -109,7 +109,7 @@ test("a partner's certificate with the id of a replaced key keeps the old device
   fixture.write('certificates/web.pem', authority.issue('web', successorOf(fixture, 'web')).toString());
   expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/^exit 4: .*leave/);
   expect(await fixture.json(5, 'check')).toMatchObject({ items: [{ kind: 'certificate', finding: 'only-here' }] });
-  fixture.write('leave.csv', 'label,type,by,reason\nweb,certificate,Anna Berg,the partner has it\n');
+  fixture.write('leave.csv', 'label,type,by,reason\nweb,certificate,Security office,the partner has it\n');
   fixture.describe(`leave: leave.csv\n${inputs()}`);
   await fixture.migrate(0);
   await destroy(fixture);
@@ -119,7 +119,7 @@ test("a partner's certificate with the id of a replaced key keeps the old device
 test("a key that is left behind does not decide about a partner's certificate with its id", async () => {
   const { fixture } = await withCertifiedKey('pkcs11', true);
   await putCertificate(fixture, 'source', 'partner', new Authority('Partner').root(), 'web');
-  fixture.write('leave.csv', 'label,by,reason\nweb,Anna Berg,nobody uses it\n');
+  fixture.write('leave.csv', 'label,by,reason\nweb,Security office,nobody uses it\n');
   fixture.describe('leave: leave.csv');
   expect(await screenOf(fixture, 'check')).toMatch(/^exit 5: .*partner/);
 });
@@ -127,7 +127,7 @@ test("a key that is left behind does not decide about a partner's certificate wi
 soakTest('a row under leave is no new decision after it has lost its type', async () => {
   const fixture = new MigrationFixture();
   const leave = (type: string) =>
-    fixture.write('leave.csv', `label,type,by,reason\nold-0001,${type},Anna,a test key\n`);
+    fixture.write('leave.csv', `label,type,by,reason\nold-0001,${type},Operations,a test key\n`);
   await fixture.fill('old-', 1);
   fixture.describe('leave: leave.csv');
   leave('aes-256');

@@ -132,7 +132,10 @@ test.each(everyNth(2, Object.entries(OBJECTS)))(
     for (const put of [same, anObject('missing'), anObject('other')]) put(OLD);
     for (const put of [same, anObject('other')]) put(NEW);
     expect(await check('cluster', '--items')).toEqual([5, { same: 'same', missing: 'only-here', other: 'only-here' }]);
-    writeFileSync(join(dir, 'leave.csv'), 'label,by,reason\nmissing,Olga Berg,unused\nother,Olga Berg,renewed\n');
+    writeFileSync(
+      join(dir, 'leave.csv'),
+      'label,by,reason\nmissing,Payments team,unused\nother,Payments team,renewed\n',
+    );
     const left = [0, { same: 'same', missing: 'left', other: 'left' }];
     expect(await check('cluster', '--items', '--leave', 'leave.csv')).toEqual(left);
     expect(await check('cluster', '--items')).toEqual(left);
@@ -225,7 +228,7 @@ test('objects that keyferry cannot copy are counted, and can be left behind', as
   expect(await check('cluster')).toEqual([5, { garbled: 'only-here', 'class 0x6': 'unreadable' }]);
   writeFileSync(
     join(dir, 'leave.csv'),
-    'label,by,reason\ngarbled,Anna Berg,never used\nclass 0x6,Anna Berg,never used\n',
+    'label,by,reason\ngarbled,Security office,never used\nclass 0x6,Security office,never used\n',
   );
   expect((await check('cluster', '--leave', 'leave.csv'))[0]).toBe(0);
 });

@@ -7,7 +7,7 @@ import { everyNth } from '../../support/runner/sizes.ts';
 
 const TYPES: readonly SecretType[] = ['aes', 'generic-secret'];
 const HOME = ['--home', 'home-own'];
-const OVERRIDE = ['--override', 'Anna has a copy in the safe'];
+const OVERRIDE = ['--override', 'Operations has a copy in the safe'];
 const KEY = '"${{ key }}"';
 const DELETE = `{ do: source.delete-key, with: { key: ${KEY} } }`;
 const CLAIM = `{ do: target.require-successor, with: { like: ${KEY} } }`;
@@ -81,7 +81,7 @@ test.each(['source', 'target'] as const)(
   },
 );
 
-test('a key that another state directory has moved is compared when it is switched off, and the value is kept', async () => {
+test('a key that another state directory has moved is compared when it is disabled, and the value is kept', async () => {
   const { fixture } = await moved('generic-secret');
   for (const step of [STEP_1, STEP_2]) await fixture.summaryAt('other', step, ...ALL, '--no-fingerprint');
   const own = playbook(fixture, CLAIM, DELETE);

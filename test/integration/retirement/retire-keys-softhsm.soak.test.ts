@@ -71,12 +71,12 @@ beforeAll(async () => {
   cpSync(PLAYBOOKS, dir, { recursive: true });
   const token = (name: string) =>
     `{ adapter: pkcs11, driver: pkcs11, module: ${SOFTHSM_MODULE}, token: ${name}, pin: { env: PIN } }`;
-  for (const name of ['anna', 'bert']) {
+  for (const name of ['admin1', 'admin2']) {
     const openssl = (...args: string[]) => execFileSync('openssl', args, { cwd: dir, stdio: 'ignore' });
     openssl('genpkey', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256', '-out', `${name}.key`);
     openssl('pkey', '-in', `${name}.key`, '-pubout', '-out', `${name}.pem`);
   }
-  const approvers = 'approvers:\n  anna: { public-key: anna.pem }\n  bert: { public-key: bert.pem }\n';
+  const approvers = 'approvers:\n  admin1: { public-key: admin1.pem }\n  admin2: { public-key: admin2.pem }\n';
   const devices = `devices:\n  source: ${token('old')}\n  target: ${token('new')}\n${approvers}`;
   writeFileSync(join(dir, 'devices.yaml'), devices, { mode: 0o600 });
   const keys = (device: string): string[] => [
@@ -149,7 +149,7 @@ it('the second step can be undone, and only then the first one for the same keys
   const unused = { ...before, '4 payments-aes': '', '4 payments-mac': '', '4 payments-reader': '' };
   expect(uses()).toEqual(unused);
 
-  // The second step had nothing to switch off for the private key, which could only sign.
+  // The second step had nothing to disable for the private key, which could only sign.
   const early = await run('rollback', first, '--yes');
   expect(lastJson(early).summary, early.stderr).toMatchObject({ rolledBack: 1, migrated: 2 });
   expect(uses()).toEqual({ ...unused, '3 payments-rsa': 'sign' });
@@ -208,7 +208,7 @@ it('the last step waits, asks two people, and destroys only unused keys that hav
   expect(items).toContain('4 destroyed, 1 skipped');
 });
 
-it('keys on NSS can be switched off and on again too', async () => {
+it('keys on NSS can be disabled and enabled again too', async () => {
   const { module, parameters, token } = makeNssToken(join(dir, 'nss'), env.PIN);
   const settings = `adapter: pkcs11, driver: pkcs11, module: ${module}, library-parameters: "${parameters}"`;
   const nss = `devices:\n  nss: { ${settings}, token: ${token}, pin: { env: PIN } }`;

@@ -64,7 +64,7 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
   const inputs = '  subject: "CN={label}"\n  wrapping_bits: 2048';
   fixture.describe(`${LISTS}without-switch-off: false\n${WITHOUT_SWITCH_OFF}\n${inputs}`);
 
-  const warning = /cannot switch off 3 keys \(archive, data, signer\) on "?source"?, so no failing application/;
+  const warning = /cannot disable 3 keys \(archive, data, signer\) on "?source"?, so no failing application/;
   expect((await fixture.keyferry('survey')).stdout).toMatch(warning);
   expect((await fixture.keyferry('migrate', '--dry-run')).stdout).toMatch(warning);
   await fixture.migrate(0);
@@ -76,7 +76,7 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
     '-i',
     'prefix=data',
     '-i',
-    'unused=nobody, says Bert',
+    'unused=nobody, says Treasury',
     '--yes',
   );
   expect([plain.code, plain.stdout + plain.stderr]).toEqual([3, expect.stringContaining('without-switch-off: false')]);
@@ -84,12 +84,12 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
   fixture.describe(`${LISTS}${WITHOUT_SWITCH_OFF}\n${inputs}`);
   expect((await fixture.retire(0, 1)).stages).toMatchObject([{ summary: { move: 2, block: 0 } }]);
   const { stdout } = await fixture.keyferry('retire', '--step', '2', '--dry-run', '--items');
-  expect(stdout).toContain('2 keys will be switched off, and 3 keys will be recorded as unused');
-  expect(stdout).toMatch(/^data .* will be recorded as unused\n(.*\n)*orders .* will be switched off$/m);
+  expect(stdout).toContain('2 keys will be disabled, and 3 keys will be recorded as unused');
+  expect(stdout).toMatch(/^data .* will be recorded as unused\n(.*\n)*orders .* will be disabled$/m);
   const run = (await fixture.retire(0, 2)).runs[0]?.run ?? '';
   expect(decrypting()).toEqual(['archive', 'data']);
-  expect((await fixture.keyferry('status', '--items')).stdout).not.toMatch(/switched off/);
-  expect((await fixture.keyferry('overview')).stdout).toMatch(/2 +. switched off\n +3 +. stated to be unused/);
+  expect((await fixture.keyferry('status', '--items')).stdout).not.toMatch(/disabled/);
+  expect((await fixture.keyferry('overview')).stdout).toMatch(/2 +. disabled\n +3 +. stated to be unused/);
 
   await fixture.json(0, 'rollback', run, '--yes');
   expect(decrypting()).toEqual(['archive', 'data', 'mail', 'orders']);
@@ -105,7 +105,7 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
     await fixture.sign();
     expect(await fixture.retire(0, 3)).toMatchObject({ check: { canGo: true }, standing: { destroyed: 5 } });
     expect(await fixture.migrate(0)).toMatchObject({ runs: [], next: expect.stringMatching(/^keyferry evidence/) });
-    await fixture.json(0, 'evidence', '--all', '--key', 'anna.key', '--out', 'evidence');
+    await fixture.json(0, 'evidence', '--all', '--key', 'admin1.key', '--out', 'evidence');
   });
   const now = module.open('old-hsm', SOURCE_PIN);
   expect([CLASS.SECRET_KEY, CLASS.PRIVATE_KEY].flatMap((each) => module.objects(now, [[CK.CLASS, each]]))).toEqual([]);

@@ -90,7 +90,7 @@ test('a connection is encrypted as soon as the server can do that', async () => 
   }
 });
 
-test('a server on another host gets nothing before it is verified, unless the address switches TLS off', async () => {
+test('a server on another host gets nothing before it is verified, unless the address disables TLS', async () => {
   const own = await PostgresServer.start();
   const sent: Buffer[] = [];
   const relay = createServer((client) => {
@@ -121,7 +121,7 @@ test.each(['sslmode=verify_full', 'sslmode=', 'sslmode=no-verify', 'sslMode=requ
   },
 );
 
-test('an entry is on disk when the database has confirmed it, also if the user has switched that off', async () => {
+test('an entry is on disk when the database has confirmed it, also if the user has disabled that', async () => {
   const database = await server.createDatabase();
   await database.query(`ALTER DATABASE ${database.name} SET synchronous_commit = off`);
   expect(await ask(database.url(), 'SHOW synchronous_commit')).toBe('on');
@@ -195,10 +195,10 @@ test('a run waits through an outage that PgBouncer reports as an error of the pr
 
 test('a line for localhost counts for the default socket folder, and for no other', () => {
   const path = join(dir, 'local-passwords');
-  writeFileSync(path, 'localhost:*:*:anna:secret\n', { mode: 0o600 });
+  writeFileSync(path, 'localhost:*:*:admin1:secret\n', { mode: 0o600 });
   vi.stubEnv('PGPASSFILE', path);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const place = { port: 5432, database: 'keys', user: 'anna' };
+  const place = { port: 5432, database: 'keys', user: 'admin1' };
   expect(passwordFor({ ...place, host: '/var/run/postgresql' })).toBe('secret');
   expect(() => passwordFor({ ...place, host: '/srv/sockets' })).toThrow('asks for the password');
 });

@@ -93,7 +93,7 @@ test('other computers can neither continue a running run nor use its target, and
 
 describe('a run that waits for an approval on one computer', () => {
   const { person, dir, remove } = people();
-  const alice = person('alice');
+  const auditor = person('auditor');
   afterAll(remove);
 
   async function untilWaiting(): Promise<{
@@ -103,7 +103,7 @@ describe('a run that waits for an approval on one computer', () => {
   }> {
     const fixture = await aFixture(LONG, {
       edit: (text) => changed(text, '  - id: wrapper\n', '  - id: wrapper\n    approval: { quorum: 1 }\n'),
-      devices: `approvers: { alice: { public-key: ${dir}/alice.pem } }\n`,
+      devices: `approvers: { auditor: { public-key: ${dir}/auditor.pem } }\n`,
     });
     const running = fixture.host('first').start([...RUN, '--wait']);
     const other = fixture.host('second');
@@ -120,11 +120,11 @@ describe('a run that waits for an approval on one computer', () => {
 
   test('continues after an approval on another computer', async () => {
     const { fixture, running, other } = await untilWaiting();
-    const asked = await succeeded(other.run('approval-request', '--as', 'alice', '--out', 'to-sign'));
+    const asked = await succeeded(other.run('approval-request', '--as', 'auditor', '--out', 'to-sign'));
     const [request] = (JSON.parse(asked.stdout) as { requests: { file: string }[] }).requests;
     const folder = join(fixture.migration.dir, 'second');
-    writeFileSync(join(folder, 'signature'), alice.sign(readFileSync(join(folder, request?.file ?? ''), 'ascii')));
-    await succeeded(other.run('approve', '--as', 'alice', '--signature', 'signature'));
+    writeFileSync(join(folder, 'signature'), auditor.sign(readFileSync(join(folder, request?.file ?? ''), 'ascii')));
+    await succeeded(other.run('approve', '--as', 'auditor', '--signature', 'signature'));
     expect(lastJson(await succeeded(running.result))).toMatchObject(DONE);
     await expectWhole(fixture);
   });

@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterAll(() => server.close());
 
 const FIXED = { isExportable: false };
-const EVIDENCE = ['evidence', '--all', '--key', 'anna.key', '--out', 'evidence'];
+const EVIDENCE = ['evidence', '--all', '--key', 'admin1.key', '--out', 'evidence'];
 const homeOf = ({ dir }: MigrationFixture): string => join(dir, '.keyferry');
 const nameOf = (computer: MigrationFixture): string => `${hostname()}:${homeOf(computer)}`;
 
@@ -49,7 +49,7 @@ function computerLike(first: MigrationFixture): MigrationFixture {
 async function twoComputers(lines: string, left = OLD_KEY) {
   const one = new MigrationFixture();
   await one.fill('archive-', 1, FIXED);
-  one.write('leave.csv', `label,by,reason\n${left},Anna Berg,never used\n`);
+  one.write('leave.csv', `label,by,reason\n${left},Security office,never used\n`);
   one.describe(lines);
   const database = await server.createDatabase();
   const source = join(one.dir, 'simulated/source');
@@ -74,7 +74,7 @@ test('a decision stays bound to its key on a computer that has never checked', a
   deleteFromHsm(source, OLD_KEY);
   await one.fill('archive-', 1, FIXED);
   expect(await screenOf(two, 'check', ...journal)).toMatch(/^exit 5.*has changed since the decision/);
-  two.write('leave.csv', `label,by,reason\n${OLD_KEY},Anna Berg,the second key is unused too\n`);
+  two.write('leave.csv', `label,by,reason\n${OLD_KEY},Security office,the second key is unused too\n`);
   await two.json(0, 'check', ...journal);
 });
 
@@ -223,7 +223,7 @@ test('a key that one computer has seen working waits again on the other', async 
   switchOffInHsm(source, OLD_KEY, 'encrypt');
   await atDay(70, async () => {
     await two.json(0, 'check', ...journal);
-    const inputs = ['-i', 'prefix=', '-i', 'elsewhere=none, says Anna'];
+    const inputs = ['-i', 'prefix=', '-i', 'elsewhere=none, says Operations'];
     expect(await screenOf(two, 'plan', 'retire-keys-3-destroy', ...inputs)).toContain('it was seen working on');
   });
 });

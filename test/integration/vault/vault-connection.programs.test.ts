@@ -139,7 +139,7 @@ describe('logins', () => {
   });
 });
 
-test('a root, an intermediate authority and a folder are trusted, and nothing switches the check off', async () => {
+test('a root, an intermediate authority and a folder are trusted, and nothing disables the check', async () => {
   const fixture = new FrontFixture();
   const env = { VAULT_ADDR: await fixture.serve(undefined, fixture.certificates()), ...TOKEN };
   const unchecked = { ...env, VAULT_SKIP_VERIFY: 'true', NODE_TLS_REJECT_UNAUTHORIZED: '0' };

@@ -244,7 +244,7 @@ describe('from Vault to Vault', () => {
     expect((await fixture.json('run', 'vault-to-vault', '--yes')).summary).toMatchObject({ migrated: 0, skipped: 9 });
     expect((await fixture.json('verify', String(run))).summary).toEqual({ same: 8, different: 0, notCompared: 0 });
 
-    fixture.write('leave.csv', 'label,by,reason\nb-held:v*,Anna Berg,nobody uses this key\n');
+    fixture.write('leave.csv', 'label,by,reason\nb-held:v*,Security office,nobody uses this key\n');
     expect(
       await fixture.json('check', 'source', 'target', '--leave', 'leave.csv', '-i', 'allow_lost=hmac,convergent'),
     ).toMatchObject({ canGo: true });

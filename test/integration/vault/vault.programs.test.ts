@@ -130,7 +130,7 @@ test('an HSM gets an AES key of Vault once, even from a plan that was made befor
   expect(await labels(fixture, 'source')).toEqual(['key']);
 });
 
-test('old keys that are switched off are destroyed only if Vault still has their material', async () => {
+test('old keys that are disabled are destroyed only if Vault still has their material', async () => {
   const fixture = new PlaybookFixture();
   await prepareRetirement(fixture);
   const approvers = /approvers:.*/s.exec(readFileSync(join(fixture.dir, 'devices.yaml'), 'utf8'))?.[0];

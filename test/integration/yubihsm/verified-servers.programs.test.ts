@@ -1,4 +1,4 @@
-/** Nothing in the environment switches off the check of a server's certificate. */
+/** Nothing in the environment disables the check of a server's certificate. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import type { RequestListener } from 'node:http';

@@ -22,7 +22,8 @@ test('check clears a YubiHSM with exportable and non-exportable keys, and each s
   await fixture.fill('moving-', 1, { type: 'ec-p256' });
   for (const type of ['aes-256', ...Object.keys(SIGNERS)])
     await fixture.fill(`${type}-`, 1, { type, isExportable: false });
-  const inputs = 'wrapping_bits: 2048, subject: "CN={label}", usage: SIGN_VERIFY, elsewhere: "nothing, says Anna"';
+  const inputs =
+    'wrapping_bits: 2048, subject: "CN={label}", usage: SIGN_VERIFY, elsewhere: "nothing, says Operations"';
   fixture.describe(`escrow: spare\ninputs: { ${inputs} }\n${trusting('ec-p384-0001', 'rsa-2048-0001')}`);
   const first = await fixture.migrate(4);
   expect([work(first), waits(first)]).toEqual([{ escrow: 1, move: 1, replace: 1, 'replace-pairs': 2 }, ['cut-over']]);

@@ -17,7 +17,7 @@ import { documentedRights, type LoginRights, putLoginKey } from '../../support/y
 const OLD = documentedRights('old device');
 const NEW = documentedRights('new device or escrow');
 const SUCCESSORS = documentedRights('new device or escrow', 'new device with successors');
-const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Anna" }';
+const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Operations" }';
 const KMS = simulated('target', 'kms', `, region: eu-west-1, quotas: ${JSON.stringify(NO_QUOTAS)}`);
 
 const yubihsms = (...names: readonly string[]): string => names.map((name) => simulated(name, 'yubihsm')).join('');

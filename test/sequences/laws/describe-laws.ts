@@ -95,7 +95,7 @@ async function requireAgreement(migration: WholeMigration): Promise<void> {
   for (const snapshot of [beginning, retired]) await requireOneAnswer(player.restore(snapshot));
   for (const { steps, snapshot } of moments)
     await requireOneAnswer(player.restore(snapshot), { isKilled: steps.at(-1)?.endsWith('(killed)') });
-  // A key that cannot be switched off has a need of its own after step 2.
+  // A key that cannot be disabled has a need of its own after step 2.
   const stated = row.working === 'none' ? undefined : moments.findLast(({ steps }) => steps.at(-1) === 'retire 2');
   for (const snapshot of stated === undefined ? [cleared] : [cleared, stated.snapshot])
     for (const { steps, victim } of shuffled(setbacksAt(player.restore(snapshot)), turn).slice(0, SETBACKS)) {

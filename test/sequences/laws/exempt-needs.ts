@@ -15,7 +15,7 @@ export const EXEMPT_NEEDS: Readonly<Record<string, (need: ForgottenNeed) => bool
     item.reason.includes('has changed since the decision'),
 
   // The old key no longer has the use, and its device does not say which uses it has had.
-  'a copy lacks a use that retire has switched off': ({ item, steps }) =>
+  'a copy lacks a use that retire has disabled': ({ item, steps }) =>
     item.finding === 'lost-use' && item.reason.includes('cannot wrap, unwrap') && steps.includes('retire 2'),
 
   // The entries of the log have no date, and the state directory had the position of step 2.

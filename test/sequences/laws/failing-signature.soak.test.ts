@@ -10,7 +10,7 @@ import { skipPauses, watchCalls } from './call-kinds.ts';
 
 const KEY = 'web-0001';
 const CODE = 'CKR_0x80000077';
-const INPUTS = 'inputs: { wrapping_bits: 2048, allow_changed: issuer, elsewhere: "nothing, says Anna" }';
+const INPUTS = 'inputs: { wrapping_bits: 2048, allow_changed: issuer, elsewhere: "nothing, says Operations" }';
 
 const device = (name: string): string => simulated(name, 'pkcs11', `, token: ${name}, crypto-workers: 0`);
 
@@ -33,7 +33,7 @@ async function failSignatures(name: string): Promise<() => void> {
 }
 
 function leave(fixture: MigrationFixture, label: string): void {
-  fixture.write('leave.csv', `label,by,reason\n${label},Anna Berg,it no longer signs\n`);
+  fixture.write('leave.csv', `label,by,reason\n${label},Security office,it no longer signs\n`);
   appendFileSync(join(fixture.dir, 'migration.yaml'), '\nleave: leave.csv\n');
 }
 
@@ -106,7 +106,7 @@ test('a plan file moves its other keys, and nobody is told to replace the key th
 
 test('a handover packs all keys, and the receipt clears the key only when it signs again', async () => {
   const fixture = await twoKeys(
-    '  parcel: { adapter: parcel, driver: folder, path: stick, signing-key: anna.key, signed-by: [anna.pem] }\n',
+    '  parcel: { adapter: parcel, driver: folder, path: stick, signing-key: admin1.key, signed-by: [admin1.pem] }\n',
   );
   mkdirSync(join(fixture.dir, 'stick'));
   const run = (playbook: string, ...inputs: readonly string[]) =>

@@ -12,7 +12,7 @@ export const FEATURES = {
   source: ['pkcs11', 'cloudhsm', 'yubihsm', 'vault'],
   target: ['pkcs11', 'cloudhsm', 'yubihsm', 'vault', 'kms'],
   kinds: ['exportable', 'non-exportable', 'mixed', 'secret'],
-  /** Old keys that cannot be switched off: some keys of a token, or all keys of a YubiHSM whose audit log is on. */
+  /** Old keys that cannot be disabled: some keys of a token, or all keys of a YubiHSM whose audit log is on. */
   working: ['none', 'unmodifiable', 'logged'],
   copies: ['usual', 'exportable', 'expiring'],
   /** The old pairs have no certificate, one that the target stores, one that goes into the folder, or two each. */

@@ -82,5 +82,5 @@ export const NEEDED_CALLS: readonly NeededCalls[] = [
       ` template (CLASS|${USES}|${NAMES}|${PROTECTION}|${CONTENT}|MODULUS_BITS|CERTIFICATE_TYPE|SUBJECT|ISSUER|SERIAL_NUMBER)$`,
     ),
   },
-  { why: 'the simulator switches recovery on by default', kinds: / template \w+_RECOVER$/ },
+  { why: 'the simulator enables recovery by default', kinds: / template \w+_RECOVER$/ },
 ];

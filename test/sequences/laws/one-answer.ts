@@ -106,7 +106,7 @@ export async function requireOneAnswer(referee: Referee, { isKilled = false } = 
     const due = openWork.filter(({ what, isDue }) => isDue && counted.includes(what));
     // Only a plan reads the listed files, so only it sees that somebody has overwritten one.
     const hasFileInTheWay = plan.stages?.some(({ noun, summary }) => noun === 'file' && summary.block > 0);
-    // A check accepts equal KCVs for a key that is switched off, and a plan does not.
+    // A check accepts equal KCVs for a key that is disabled, and a plan does not.
     const hasOnlyKcv = plan.stages?.some(({ blocked }) => blocked.some(({ reason }) => UNCOMPARED.test(reason)));
     // People may restore a lost successor, so only a plan for another one knows that the approvers have to sign.
     const replacesAgain =

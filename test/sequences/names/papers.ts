@@ -77,7 +77,7 @@ export function writePapers({ fixture, facts, hasKms }: World): void {
       'label,id,wave,new-label,new-id,kms-key,disposition,decision-reason,elsewhere',
       lines,
     );
-  const left = decisions.map(({ label, id, statement }) => [label, id, 'Anna', statement.text]);
+  const left = decisions.map(({ label, id, statement }) => [label, id, 'Operations', statement.text]);
   if (left.length > 0) writeList(fixture, 'leave.csv', 'label,id,by,reason', left);
   const migration = {
     keyferry: 1,

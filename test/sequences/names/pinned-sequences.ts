@@ -271,7 +271,7 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'relabel source ec',
   ),
   pin(
-    'a file still needs its old key, and the state has lost the run that has switched it off',
+    'a file still needs its old key, and the state has lost the run that has disabled it',
     'mixed',
     0,
     'swap source fixed-aes',
@@ -282,7 +282,7 @@ export const ONLY_IN_SOAK: readonly Pinned[] = [
     'revert',
   ),
   pin(
-    'the row of a file names the wrong key, and both keys are switched off',
+    'the row of a file names the wrong key, and both keys are disabled',
     'mixed',
     0,
     'swap source fixed-aes',

@@ -32,7 +32,7 @@ interface Complaint extends Scene {
 type Remedy<Subject> = readonly [words: RegExp, act: (subject: Subject, match: RegExpExecArray) => string | null];
 
 const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
-const BY_VENDOR = /switch the uses on again with the tools of the device/;
+const BY_VENDOR = /enable the uses again with the tools of the device/;
 const RETRY = /(?<=finish it with: )keyferry retry \d{8}-\d{6}-[0-9a-f]{6}/;
 const ADOPTION = /adopt that key with: (keyferry run .*?prefix=(\S+))/g;
 
@@ -187,7 +187,7 @@ function leaveAgain({ world, screen }: Scene): string | null {
 function switchAllOn({ world }: Scene): string | null {
   return changing(
     () => world.keys('source').map(({ uses }) => uses),
-    'switch on all old keys',
+    'enable all old keys',
     () => {
       for (const key of world.keys('source')) switchOn(world.fixture.path('source'), key);
     },
@@ -409,5 +409,5 @@ function switchOnAgain({ world, old }: Complaint): string | null {
   const key = world.onSource(old);
   if (key === undefined) return null;
   switchOn(world.fixture.path('source'), key);
-  return `switch on ${key.label}`;
+  return `enable ${key.label}`;
 }

@@ -18,8 +18,8 @@ export const consoleCluster = (nodes = 2): Promise<SimulatedCluster> =>
     users: [
       { type: 'PCO', name: 'admin', password: PASSWORDS.officer },
       { type: 'CO', name: 'officer', password: PASSWORDS.officer },
-      { type: 'CU', name: 'alice', password: PASSWORDS.user },
-      { type: 'CU', name: 'bob', password: PASSWORDS.user },
+      { type: 'CU', name: 'auditor', password: PASSWORDS.user },
+      { type: 'CU', name: 'custodian', password: PASSWORDS.user },
     ],
   });
 

@@ -1,5 +1,5 @@
 /**
- * The console key_mgmt_util for tests, used by alice. It has a cluster of two HSMs, a folder for files, and a second
+ * The console key_mgmt_util for tests, used by auditor. It has a cluster of two HSMs, a folder for files, and a second
  * console for another user.
  */
 import { readFileSync } from 'node:fs';
@@ -26,10 +26,10 @@ export interface KmuFixture extends Fixture {
 /** Closed when the test is over. */
 export async function aKmuFixture(cluster?: SimulatedCluster): Promise<KmuFixture> {
   const folder = folderOfTest();
-  if (cluster !== undefined) return await loggedIn(cluster, folder, 'alice');
+  if (cluster !== undefined) return await loggedIn(cluster, folder, 'auditor');
   const own = await consoleCluster();
   onTestFinished(() => own.close());
-  return await loggedIn(own, folder, 'alice');
+  return await loggedIn(own, folder, 'auditor');
 }
 
 async function loggedIn(cluster: SimulatedCluster, folder: string, user: string): Promise<KmuFixture> {

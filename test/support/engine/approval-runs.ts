@@ -68,7 +68,7 @@ export async function approveAll(
   }
 }
 
-/** What the journal says of approvals, in order: `requested wrapper`, `signed wrapper alice`, … */
+/** What the journal says of approvals, in order: `requested wrapper`, `signed wrapper auditor`, … */
 export async function approvalsOf(fixture: Fixture, run: string): Promise<string[]> {
   return (await journalOf(fixture, run)).entries.flatMap(({ entry }) =>
     entry.kind === 'approval' ? [told(entry)] : [],

@@ -9,7 +9,7 @@ import { sha256 } from './encrypted-files.ts';
 export const OLD_KEY = 'archive-0001';
 export const MANIFEST = 'data/files.csv';
 export const HEADING = 'path,key,algorithm,iv\n';
-export const STATED = 'inputs: { elsewhere: "no other data, says Anna Berg" }';
+export const STATED = 'inputs: { elsewhere: "no other data, says Security office" }';
 export const LISTED = `data: ${MANIFEST}\n${STATED}`;
 
 const contentOf = (name: string): string => `This is the content of ${name}, which must stay readable.`;

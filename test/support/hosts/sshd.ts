@@ -121,7 +121,7 @@ export class SshHosts {
     for (const pid of this.#servers(host)) send(pid, 'SIGKILL');
   }
 
-  /** Ends the server with all commands that it has started, like a host that is switched off. */
+  /** Ends the server with all commands that it has started, like a host that is disabled. */
   async switchOff(host: string): Promise<void> {
     const { child } = this.#listener(host);
     const ended = once(child, 'close');

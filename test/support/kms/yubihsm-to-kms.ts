@@ -25,7 +25,7 @@ export class YubiHsmToKms extends MigrationFixture {
   /** Describes the migration with this list of keys, or without one. */
   list(csv: string | null, lines = ''): void {
     if (csv !== null) this.write('keys.csv', `${csv}\n`);
-    const inputs = `inputs: { elsewhere: "nothing, says Anna"${lines.includes('escrow') ? ', wrapping_bits: 2048' : ''} }`;
+    const inputs = `inputs: { elsewhere: "nothing, says Operations"${lines.includes('escrow') ? ', wrapping_bits: 2048' : ''} }`;
     this.describe([csv === null ? '' : 'keys: keys.csv', inputs, lines].join('\n'));
   }
 

@@ -14,14 +14,14 @@ import { acceptResultsIn, withAcceptedResults } from './accepted-results.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { signFile } from './sign-file.ts';
 
-const APPROVERS = ['anna', 'bert'];
+const APPROVERS = ['admin1', 'admin2'];
 
 export const simulated = (name: string, adapter: string, more = ''): string =>
   `  ${name}: { adapter: ${adapter}, driver: simulated, state: simulated/${name}${more} }\n`;
 
 /** Returns the line of migration.yaml that lets these replaced signing keys go. */
 export const trusting = (...keys: readonly string[]): string =>
-  `trust: [{ keys: ${JSON.stringify(keys)}, statement: "the verifiers have the new key, says Anna" }]`;
+  `trust: [{ keys: ${JSON.stringify(keys)}, statement: "the verifiers have the new key, says Operations" }]`;
 
 export class MigrationFixture {
   readonly dir = folderOfTest();

@@ -28,7 +28,7 @@ export interface Job {
 }
 
 /** The operator puts a name into the statement that the overview suggests. */
-const signed = (command: string | null): string | null => command?.replace('says NAME', 'says Anna') ?? null;
+const signed = (command: string | null): string | null => command?.replace('says NAME', 'says Operations') ?? null;
 
 export class WholeMigration {
   readonly dir = temporaryFolder();
@@ -179,7 +179,7 @@ export class WholeMigration {
   }
 }
 
-const APPROVERS = ['anna', 'bert'];
+const APPROVERS = ['admin1', 'admin2'];
 
 /** Splits a printed command as a shell does. */
 const wordsOf = (command: string | null): readonly string[] =>

@@ -408,8 +408,8 @@ const DAY_MS = 86_400_000;
  */
 export async function prepareRetirement(fixture: PlaybookFixture, { stages = 0, daysAgo = 31 } = {}): Promise<void> {
   mkdirSync(join(fixture.dir, 'quorum'), { mode: 0o700 });
-  for (const name of ['anna', 'bert']) makeOfficer(fixture, name);
-  const approvers = ['anna', 'bert'].map((name) => `  ${name}: { public-key: quorum/${name}.pem }\n`).join('');
+  for (const name of ['admin1', 'admin2']) makeOfficer(fixture, name);
+  const approvers = ['admin1', 'admin2'].map((name) => `  ${name}: { public-key: quorum/${name}.pem }\n`).join('');
   const devices = readFileSync(join(PLAYBOOKS, 'devices.pkcs11.yaml'), 'utf8');
   fixture.write('devices.yaml', `${devices}approvers:\n${approvers}`);
   await fixture.fill('source', 2, 1);
@@ -436,8 +436,8 @@ export const HANDOVER: readonly (readonly [playbook: string, ...args: string[]])
 export async function prepareHandover(fixture: PlaybookFixture, next: string): Promise<readonly string[]> {
   mkdirSync(join(fixture.dir, 'handover'));
   mkdirSync(join(fixture.dir, 'quorum'), { mode: 0o700 });
-  makeOfficer(fixture, 'anna');
-  const signing = '\n    signing-key: quorum/anna.key\n    signed-by: [ quorum/anna.pem ]';
+  makeOfficer(fixture, 'admin1');
+  const signing = '\n    signing-key: quorum/admin1.key\n    signed-by: [ quorum/admin1.pem ]';
   const devices = readFileSync(join(PLAYBOOKS, 'devices.handover.yaml'), 'utf8');
   fixture.write(
     'devices.yaml',

@@ -349,7 +349,7 @@ export const PLAYBOOK_RUNS: Readonly<Record<string, PlaybookRun>> = {
   },
   'quorum-create-user.yaml': {
     prepare: prepareQuorum,
-    args: ['-i', 'username=alice'],
+    args: ['-i', 'username=auditor'],
     secrets: ['-i', 'password=env:NEW_PASSWORD'],
   },
 };

@@ -75,7 +75,7 @@ export const GATEWAYS: Exceptions = {
   'src/operations/project/open-project.ts':
     'the gate asks the audit log of a device, or counts a statement about trust',
   'src/plan/retirement/replaced-signers.ts': 'a plan destroys a key whose CSR may have no answer',
-  'src/plan/plan-remarks.ts': 'a plan retires keys that cannot be switched off',
+  'src/plan/plan-remarks.ts': 'a plan retires keys that cannot be disabled',
   'src/adapters/pkcs11/load-jobs.ts': 'a playbook names an action that is not part of a move',
   'src/adapters/pkcs11/adapter.ts': 'a command writes a runbook, or describes all that the adapter can do',
   'src/records/journal/run-store.ts': 'a command or a stored run names a database',

@@ -161,13 +161,13 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
     if (line === 'migrate --yes')
       write('migration.yaml', 'keyferry: 1\nmigration: surface\nfrom: source\nto: target\n');
     if (line.startsWith('migrate --out')) {
-      appendFileSync(join(cwd, 'devices.yaml'), 'approvers:\n  alice: { public-key: operator.pub }\n');
+      appendFileSync(join(cwd, 'devices.yaml'), 'approvers:\n  auditor: { public-key: operator.pub }\n');
       appendFileSync(join(cwd, 'migration.yaml'), 'approval: { quorum: 1 }\n');
       await run('simulator fill source --count 1 --prefix late-');
     }
     if (line.startsWith('approve ')) {
       const [request = ''] = readdirSync(join(cwd, 'to-sign'));
-      write('alice.sig', sign('sha256', readFileSync(join(cwd, 'to-sign', request)), privateKey));
+      write('auditor.sig', sign('sha256', readFileSync(join(cwd, 'to-sign', request)), privateKey));
     }
     json[line] = Object.keys(await jsonOf(line));
   }

@@ -1,4 +1,4 @@
-/** A simulated YubiHSM as the device `source`, whose keys cannot be switched off, and an application. */
+/** A simulated YubiHSM as the device `source`, whose keys cannot be disabled, and an application. */
 import { join } from 'node:path';
 import { OPTION } from '../../../src/adapters/yubihsm/commands/device.ts';
 import { ByteWriter } from '../../../src/adapters/yubihsm/wire/bytes.ts';
@@ -6,11 +6,11 @@ import { COMMAND, type CommandName } from '../../../src/adapters/yubihsm/wire/fr
 import { openSimulatedYubiHsm } from '../../../src/simulators/yubihsm/simulated-yubihsm.ts';
 import { DeviceClient, loginAs, type Wanted, withId } from './yubihsm-device-client.ts';
 
-export const UNUSED = 'every application uses the new device, says Bert';
+export const UNUSED = 'every application uses the new device, says Treasury';
 
 /** The lines of migration.yaml with which `retire` takes such keys to their end. */
 export const WITHOUT_SWITCH_OFF = `inputs:
-  elsewhere: "nothing, says Anna"
+  elsewhere: "nothing, says Operations"
   unused: "${UNUSED}"`;
 
 export const SIGNER_ID = 0x0100;
@@ -63,7 +63,7 @@ export async function setAudit(client: DeviceClient, isOn: boolean, names = Obje
   await client.call('set-option', new ByteWriter().u8(OPTION.commandAudit).u16(pairs.length).bytes(pairs).toBytes());
 }
 
-/** Generates the keys and the login of the application, and switches on the audit log for all commands. */
+/** Generates the keys and the login of the application, and enables the audit log for all commands. */
 export function prepareYubiHsm(folder: Folder, keys: readonly NewKey[]): Promise<void> {
   return asAdministrator(folder, async (client) => {
     for (const [command, key] of keys) await client.create(command, key);

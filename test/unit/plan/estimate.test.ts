@@ -23,7 +23,7 @@ const estimateOf = (verify: string, keys = 100, capabilities: Partial<Capabiliti
 };
 const secondsOf = (verify: string): number => estimateOf(verify).seconds;
 
-test('steps that an input switches off for every key cost no time', () => {
+test('steps that an input disables for every key cost no time', () => {
   // One call of GetParametersForImport in four seconds; the proof by another import takes two more calls for each key.
   expect(secondsOf('re-import')).toBe(1200);
   expect(secondsOf('functional')).toBe(400);

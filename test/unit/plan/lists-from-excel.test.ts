@@ -106,13 +106,13 @@ describe('a list of objects to leave behind', () => {
     ['a,,', [key('01'), key('01')], [true, true]],
     ['a,,aes-256', [key(''), key('02')], [true, false]],
   ])('with the row %s covers only an object that it tells from the others', (row, objects, covered) => {
-    const list = readLeaveList(saved(`label,id,type,by,reason\n${row},Anna Miller,${REASON}\n`));
+    const list = readLeaveList(saved(`label,id,type,by,reason\n${row},Platform team,${REASON}\n`));
     list.noteObjects(objects);
     expect(objects.map((object) => list.rowsFor(object).some(({ refusal }) => refusal === undefined))).toEqual(covered);
   });
 
   test('warns of a column that would narrow its rows', () => {
-    expect(readLeaveList(saved(`label,KeyId,by,reason\na,02,Anna Miller,${REASON}\n`)).notes).toEqual([
+    expect(readLeaveList(saved(`label,KeyId,by,reason\na,02,Platform team,${REASON}\n`)).notes).toEqual([
       'list.csv: keyferry ignores the column KeyId, which resembles id.',
     ]);
   });

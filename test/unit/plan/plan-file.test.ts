@@ -135,7 +135,7 @@ describe('an altered plan is refused, and the error names the change', () => {
     ],
     ['inputs', /head differs: inputs/, (head) => Object.assign(head.inputs, { bits: 512 })],
     ['devices', /head differs: devices/, (head) => Object.assign(head.devices[0] ?? {}, { trust: 'hardware' })],
-    ['approvers', /head differs: approvers/, (head) => Object.assign(head.approvers, { mallory: '66' })],
+    ['approvers', /head differs: approvers/, (head) => Object.assign(head.approvers, { outsider: '66' })],
     ['summary', /head differs: summary/, (head) => Object.assign(head.summary, { move: 2, skip: 1 })],
     ['prepare', /head differs: steps/, (head) => Object.assign(head, { prepare: [] })],
     ['after-each', /head differs: steps/, (head) => Object.assign(head, { afterEach: head.finally })],

@@ -136,7 +136,7 @@ describe('rows', () => {
   });
 
   test('count once they are shown, whatever the columns of the user look like', async () => {
-    const list = await styled(['b', '', struck('Anna')], { start: hiding(3) + rule(0), hiddenRows: [] });
+    const list = await styled(['b', '', struck('Operations')], { start: hiding(3) + rule(0), hiddenRows: [] });
     expect(list.rows.map(({ label }) => label)).toEqual(['a', 'b']);
   });
 

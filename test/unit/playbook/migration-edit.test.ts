@@ -11,14 +11,14 @@ const folder = folderOfFile();
 const file = join(folder, 'migration.yaml');
 
 const HEAD = 'keyferry: 1\nmigration: leave\nfrom: old\nto: new\n';
-const OLD_TRUST = { keys: ['web'], 'trust-statement': 'it is unused, says Anna' };
+const OLD_TRUST = { keys: ['web'], 'trust-statement': 'it is unused, says Operations' };
 const NAMES = Array.from({ length: 30 }, (_, at) => `mail-${at}`);
-const NEW_TRUST = { keys: NAMES, 'trust-statement': 'it is unused, says Bert' };
+const NEW_TRUST = { keys: NAMES, 'trust-statement': 'it is unused, says Treasury' };
 const ADDITIONS: readonly Addition[] = [
   { name: 'escrow', value: 'spare', isChoice: true, comment: 'a second HSM' },
-  { section: 'inputs', name: 'elsewhere', value: '"nothing, says Anna"' },
+  { section: 'inputs', name: 'elsewhere', value: '"nothing, says Operations"' },
   { section: 'inputs', name: 'allow_lost', value: '"wrap"', isChoice: true },
-  { section: 'decisions', keys: NAMES, about: 'Mail', name: 'trust-statement', value: '"it is unused, says Bert"' },
+  { section: 'decisions', keys: NAMES, about: 'Mail', name: 'trust-statement', value: '"it is unused, says Treasury"' },
   { section: 'decisions', keys: NAMES, name: 'hmac-hash', value: 'sha256', isChoice: true },
 ];
 
@@ -31,7 +31,7 @@ function paste(content: string | Uint8Array, additions = ADDITIONS) {
   return edit;
 }
 
-const trustBlock = 'decisions:\n  - keys: [web]\n    trust-statement: it is unused, says Anna\n';
+const trustBlock = 'decisions:\n  - keys: [web]\n    trust-statement: it is unused, says Operations\n';
 const FILES: Readonly<Record<string, readonly [content: string, inputs: object, trust: readonly object[]]>> = {
   'no sections': [HEAD, {}, []],
   'no line end': [HEAD.trimEnd(), {}, []],
@@ -57,7 +57,7 @@ const FILES: Readonly<Record<string, readonly [content: string, inputs: object, 
 
 test.each(Object.entries(FILES))('the block fits a file with %s', (_name, [content, inputs, trust]) => {
   paste(content);
-  const added = { ...inputs, elsewhere: 'nothing, says Anna' };
+  const added = { ...inputs, elsewhere: 'nothing, says Operations' };
   const read = readMigration(file);
   expect([read.from, read.escrow, read.inputs, read.decisions]).toEqual([
     'old',
@@ -75,7 +75,7 @@ test('the block fits a file in UTF-16', () => {
     isAtEnd: true,
     afterLine: 6,
   });
-  expect(readMigration(file).inputs).toEqual({ a: 1, elsewhere: 'nothing, says Anna' });
+  expect(readMigration(file).inputs).toEqual({ a: 1, elsewhere: 'nothing, says Operations' });
 });
 
 test('new lines stand together, so that nothing has to be replaced', () => {

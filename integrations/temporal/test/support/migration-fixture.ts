@@ -6,7 +6,7 @@ import type { Canary } from '../../../../test/support/secrets/canary-search.ts';
 import { startProcess } from './processes.ts';
 import { KEYFERRY, kcvOf, type PairOptions, type TokenPair } from './token-pairs.ts';
 
-const APPROVERS = ['anna', 'bert'].map((name) => ({ name, ...generateKeyPairSync('ec', { namedCurve: 'P-256' }) }));
+const APPROVERS = ['admin1', 'admin2'].map((name) => ({ name, ...generateKeyPairSync('ec', { namedCurve: 'P-256' }) }));
 
 export interface SiteFixture {
   readonly name: string;

@@ -148,7 +148,7 @@ export async function registrationAt(admin: Administration, path: string): Promi
 }
 
 export interface SessionChange {
-  /** For example `create the crypto-user alice`. */
+  /** For example `create the crypto-user auditor`. */
   readonly what: string;
   readonly service: 'user' | 'quorum' | 'key-management';
   readonly as: ToolRole;

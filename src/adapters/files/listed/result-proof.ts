@@ -83,7 +83,7 @@ export async function proveResult(
     if (await isReadByService(result)) return strong('key-wrap');
     throw failure(
       'data-invalid',
-      `${inWords(result)} does not decrypt it: it is another key, or is switched off; if it is disabled or scheduled for deletion, undo that first`,
+      `${inWords(result)} does not decrypt it: it is another key, or is disabled; if it is disabled or scheduled for deletion, undo that first`,
     );
   }
   const isKeySame = await hasMark(result, record.newKey ?? null, marks);

@@ -75,7 +75,7 @@ export async function fillToken(token: Token, request: FillRequest): Promise<num
 function secretMaker(token: Token, name: SecretType): (sample: Sample) => Promise<void> {
   const { type, mechanism, bytes } = SECRETS[name];
   const more = type === 'des3' ? [] : [ulongAttribute(CKA.VALUE_LEN, bytes)];
-  // Uses that are on by default could not be switched off through PKCS#11.
+  // Uses that are on by default could not be disabled through PKCS#11.
   const unused = token.profile.canSetAttributes ? {} : { sign: false, verify: false };
   const cipherUses = { encrypt: true, decrypt: true, wrap: true, unwrap: true, ...unused };
   return async ({ text, id, extractable }) => {

@@ -40,7 +40,7 @@ export interface Template {
    */
   readonly optional: readonly Attribute[];
   /**
-   * Switch off uses that no key of this type has (src/primitives/keys/idle-uses.ts). Left out if the device refuses
+   * Disable uses that no key of this type has (src/primitives/keys/idle-uses.ts). Left out if the device refuses
    * them. The object is read back afterwards.
    */
   readonly idle?: readonly Attribute[];
@@ -67,7 +67,7 @@ export interface TemplateOptions {
   readonly restrictions?: readonly Attribute[];
 }
 
-/** Raw operations with the key. They are switched off on devices that know these attributes. */
+/** Raw operations with the key. They are disabled on devices that know these attributes. */
 const RECOVER: Readonly<Partial<Record<KeyClass, number>>> = {
   private: CKA.SIGN_RECOVER,
   public: CKA.VERIFY_RECOVER,

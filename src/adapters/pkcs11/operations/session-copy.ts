@@ -1,5 +1,5 @@
 /**
- * Lets a private key that is switched off prove itself. C_CopyObject creates a session object with the same material
+ * Lets a private key that is disabled prove itself. C_CopyObject creates a session object with the same material
  * and one use, if the device's policy allows that (pkcs11-base §5.7). The stored key does not change, and the device
  * deletes the copy with its session if keyferry is killed.
  */

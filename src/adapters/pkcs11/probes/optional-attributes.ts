@@ -11,7 +11,7 @@ import { leaveOut } from '../objects/template.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 
-/** The uses that templates only switch off, each with the half of a pair that has it. */
+/** The uses that templates only disable, each with the half of a pair that has it. */
 const OPTIONAL_USES = [
   { type: CKA.SIGN_RECOVER, half: 'privateKey' },
   { type: CKA.VERIFY_RECOVER, half: 'publicKey' },

@@ -92,7 +92,7 @@ function argumentsInWords(args: RunbookCall['args']): string {
 }
 
 const switchOff = (args: RunbookCall['args'], uses: readonly string[]): string =>
-  `C_SetAttributeValue of ${existingKey(keyOf(args, 'key'))}: set to false what is true of ${uses.map(ckaName).join(', ')}. Write down what you changed, so that it can be switched on again.`;
+  `C_SetAttributeValue of ${existingKey(keyOf(args, 'key'))}: set to false what is true of ${uses.map(ckaName).join(', ')}. Write down what you changed, so that it can be enabled again.`;
 
 function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs']): readonly string[] {
   switch (action) {
@@ -156,7 +156,7 @@ function sentences({ action, args }: RunbookCall, outputs: RunbookStep['outputs'
     case 'withdraw-unused':
       return ['Write down that the statement about this key no longer holds.'];
     case 'restore-usage':
-      return ['C_SetAttributeValue of this key: set to true again what you have switched off.'];
+      return ['C_SetAttributeValue of this key: set to true again what you have disabled.'];
     case 'check-rewrap': {
       const call = args.direction === 'wrap' ? 'C_WrapKey' : 'C_UnwrapKey';
       return [

@@ -7,7 +7,7 @@ import { type HsmObject, kindOf, locatorOf } from '../objects/key-model.ts';
 import { keyObjects, refOf } from '../objects/locate.ts';
 import type { YubiHsm } from '../yubihsm.ts';
 
-/** A key that is switched off has no fingerprint, and the successor of a non-exportable key has other material. */
+/** A key that is disabled has no fingerprint, and the successor of a non-exportable key has other material. */
 const isFoundByName = ({ locator, record }: KeyRef): boolean =>
   locator.fingerprint === null || record?.exportable === false;
 

@@ -58,7 +58,7 @@ export class HttpConnector implements Connector {
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     const agentOptions = { keepAlive: true, timeout: IDLE_SOCKET_MS, scheduling: 'lifo' as const };
     this.#agent = this.#url.protocol === 'https:' ? new TlsAgent(agentOptions) : new Agent(agentOptions);
-    // NODE_TLS_REJECT_UNAUTHORIZED must not switch off the check.
+    // NODE_TLS_REJECT_UNAUTHORIZED must not disable the check.
     this.#tls = { ca: options.ca, rejectUnauthorized: true };
   }
 

@@ -121,7 +121,7 @@ const unclear = (words: string, scope?: ErrorScope): Meaning => ({
 });
 
 /**
- * The value switches off the entries for sessions (03, 04, 40) and for reading objects and options (41, 43, 48, 4e, 50,
+ * The value disables the entries for sessions (03, 04, 40) and for reading objects and options (41, 43, 48, 4e, 50,
  * 54). Source: YubiHSM 2 user guide, "Set Command Audit Option".
  */
 const LOG_FILLS_AGAIN =
@@ -175,7 +175,7 @@ const MEANINGS: ReadonlyMap<number, Meaning> = new Map<number, Meaning>([
   [DEVICE_ERROR['object-exists'], refused('an object of this type and id already exists')],
   [
     DEVICE_ERROR['algorithm-disabled'],
-    refused('the algorithm is switched off on this device', { code: 'capability-missing' }),
+    refused('the algorithm is disabled on this device', { code: 'capability-missing' }),
   ],
   [DEVICE_ERROR['command-unexecuted'], unclear('it says that the command did not end')],
 ]);

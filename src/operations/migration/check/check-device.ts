@@ -189,7 +189,7 @@ export async function checkDevice(
   const laterNotes: string[] = [];
   if (!canSwitchOffKeys(old.settings) && objects.some(isReplaced))
     laterNotes.push(
-      `The replaced keys on ${old.settings.name} still work, because keyferry cannot switch them off there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
+      `The replaced keys on ${old.settings.name} still work, because keyferry cannot disable them there. An application may still use them without your knowledge. Repeat this check just before anything is deleted.`,
     );
   notes.push(...(await withRetry(clock, () => usageNotes(objects, options))));
   notes.push(...[...check.warnings].toSorted().map((warning) => `${capitalised(warning)}.`));

@@ -228,7 +228,7 @@ async function explainedIn(
     });
 }
 
-/** On the way back, copies lack the uses that a retirement has switched off. Nobody should consent to that loss. */
+/** On the way back, copies lack the uses that a retirement has disabled. Nobody should consent to that loss. */
 function switchedOffUses(checked: CheckedDevice, ledger: Ledger, allowed: readonly string[]): LostUses | undefined {
   const weak = new Set<string>();
   for (const object of checked.objects)

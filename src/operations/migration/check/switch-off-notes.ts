@@ -1,4 +1,4 @@
-/** Says how to go on if a check finds that a key is needed again after its uses were switched off. */
+/** Says how to go on if a check finds that a key is needed again after its uses were disabled. */
 
 import { keys } from '../../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../../primitives/encoding/wording.ts';
@@ -41,7 +41,7 @@ export function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): 
   if (labels.length === 0) return [];
   const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
   return [
-    `The retirement has switched off uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
+    `The retirement has disabled uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
   ];
 }
 
@@ -63,11 +63,11 @@ export function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledge
   }
   if (labels.length === 0) return [];
   return [
-    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. If there was one, use its state directory. If that is lost, switch the uses on again with the tools of the device, and run keyferry migrate, which says how to adopt any successors.`,
+    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. If there was one, use its state directory. If that is lost, enable the uses again with the tools of the device, and run keyferry migrate, which says how to adopt any successors.`,
   ];
 }
 
-/** If a use was switched off before the move, the copy lacks it too. No recorded run can switch it on again. */
+/** If a use was disabled before the move, the copy lacks it too. No recorded run can enable it again. */
 export function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Ledger): readonly string[] {
   const serials = head.others.map(({ serial }) => serial);
   const labels: string[] = [];
@@ -85,7 +85,7 @@ export function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Led
   }
   if (labels.length === 0) return [];
   return [
-    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has switched that off. The copies lack the same uses. To get complete copies, switch these uses on again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.${escrowAdvice(head.device.serial, ledger)}`,
+    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has disabled that. The copies lack the same uses. To get complete copies, enable these uses again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.${escrowAdvice(head.device.serial, ledger)}`,
   ];
 }
 
@@ -103,6 +103,6 @@ export function weakSuccessorNotes({ head, objects }: CheckedDevice, ledger: Led
   }
   if (labels.length === 0) return [];
   return [
-    `The successors of ${keys(labels.length)} (${firstNames(labels, 3)}) cannot ${[...uses].join(', ')}. The old keys on ${head.device.name} have lost these uses too, and no run in this state directory has switched them off. If applications need them, allow them for the successors with the tools of the new device, and check again.`,
+    `The successors of ${keys(labels.length)} (${firstNames(labels, 3)}) cannot ${[...uses].join(', ')}. The old keys on ${head.device.name} have lost these uses too, and no run in this state directory has disabled them. If applications need them, allow them for the successors with the tools of the new device, and check again.`,
   ];
 }

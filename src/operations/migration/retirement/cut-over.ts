@@ -1,5 +1,5 @@
 /**
- * Records that the applications have changed to the successors. On a device whose keys keyferry cannot switch off,
+ * Records that the applications have changed to the successors. On a device whose keys keyferry cannot disable,
  * nothing else marks that moment, and the old keys can encrypt new data until then.
  */
 

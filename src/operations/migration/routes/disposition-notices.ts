@@ -86,7 +86,7 @@ const isWorking = (key: KeyRecord, { from }: OpenMigration): boolean => hasFixed
 
 const whyWorkingStays = ({ migration }: OpenMigration): string | undefined =>
   migration[WITHOUT_SWITCH_OFF] === false
-    ? `retire destroys only what it can switch off while the migration says ${WITHOUT_SWITCH_OFF}: false`
+    ? `retire destroys only what it can disable while the migration says ${WITHOUT_SWITCH_OFF}: false`
     : undefined;
 
 function whyKeyStays(key: KeyRecord, work: OpenMigration): string | undefined {
@@ -96,7 +96,7 @@ function whyKeyStays(key: KeyRecord, work: OpenMigration): string | undefined {
   return isWorking(key, work) ? whyWorkingStays(work) : undefined;
 }
 
-/** A key that cannot be switched off is destroyed only if it has a fingerprint, and a survey keeps none. */
+/** A key that cannot be disabled is destroyed only if it has a fingerprint, and a survey keeps none. */
 async function unidentifiedAmong(work: OpenMigration, keys: readonly KeyRecord[]): Promise<ReadonlySet<KeyRecord>> {
   const asked = keys.filter((key) => isWorking(key, work) && whyKeyStays(key, work) === undefined);
   if (asked.length === 0) return new Set();

@@ -146,7 +146,7 @@ function signaturesIn(folder: string): readonly string[] {
   }
 }
 
-/** The name of a signature ends with that of its text, as in `alice.sig` or `approval-RUN-STEP-alice.txt.sig`. */
+/** The name of a signature ends with that of its text, as in `auditor.sig` or `approval-RUN-STEP-auditor.txt.sig`. */
 function ownerOf(file: string, names: readonly string[]): string | undefined {
   const stem = `-${basename(file).replace(/(\.txt)?\.sig$/i, '')}`;
   return names.filter((name) => stem.endsWith(`-${name}`)).sort((one, other) => other.length - one.length)[0];

@@ -222,7 +222,7 @@ export class PlannedStages {
   }
 
   /**
-   * Nobody has to switch an old key on again for a file that its copy reads. Returns a conversion and its cut-over if
+   * Nobody has to enable an old key again for a file that its copy reads. Returns a conversion and its cut-over if
    * only such files block them, unless the operator has asked for a cut-over of other files.
    */
   #blockedByLateFiles(conversion: Stage): readonly Stage[] {

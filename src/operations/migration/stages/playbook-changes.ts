@@ -118,7 +118,7 @@ function withInheritance(work: Work, playbook: Playbook): Promise<Playbook> {
 
 type Retirement = Work & { readonly from: DeviceSettings };
 
-/** Keys that cannot be switched off take the usual playbooks, so an edited quorum or waiting time counts for them. */
+/** Keys that cannot be disabled take the usual playbooks, so an edited quorum or waiting time counts for them. */
 export async function retiringPlaybookOf(
   work: Retirement,
   stage: StageName,
@@ -139,17 +139,17 @@ async function withStatement(work: Retirement, playbook: Playbook, onlyStates: b
   if (!each.some(isStating))
     throw new KeyferryError(
       'usage',
-      `${file ?? name} has no step record-unused for the keys that cannot be switched off; nothing was done.`,
+      `${file ?? name} has no step record-unused for the keys that cannot be disabled; nothing was done.`,
       { hint: 'Copy that step and the input "unused" from the playbook of step 2 that comes with keyferry.' },
     );
-  // The canary tests the switching off, which a device may refuse although no key needs it.
+  // The canary tests the disabling, which a device may refuse although no key needs it.
   const { canary: _canary, ...withoutCanary } = document as Fields;
   const fields = onlyStates ? withoutCanary : (document as Fields);
   // The usual title says that the keys can no longer decrypt, and reports show it.
   return await withDocument(work, playbook, { ...fields, title: 'Retire old keys, step 2 of 3' });
 }
 
-/** On a device that can switch off no key, the playbook loses that step and its canary. */
+/** On a device that can disable no key, the playbook loses that step and its canary. */
 async function forOldDevice(work: Retirement, playbook: Playbook): Promise<Playbook> {
   const { over, each } = playbook;
   if (canSwitchOffKeys(work.from) || over?.kind !== 'keys') return playbook;
@@ -162,7 +162,7 @@ async function forOldDevice(work: Retirement, playbook: Playbook): Promise<Playb
   const stating = await withSteps(work, withoutSwitch, 'each', (step, at) => {
     if (!withoutSwitch.each.slice(at, at + 1).some(isStating)) return step;
     const { when: _when, ...always } = step;
-    // The people who would have approved the switching off approve the statement instead.
+    // The people who would have approved the disabling approve the statement instead.
     return approval === undefined ? always : { approval, ...always };
   });
   const { canary: _canary, ...document } = stating.document as Fields;
@@ -176,7 +176,7 @@ async function forOldDevice(work: Retirement, playbook: Playbook): Promise<Playb
 export function requireKeepsKeys({ name, each, afterEach, over }: Playbook): void {
   const isDeleting = over?.kind === 'keys' && [...each, ...afterEach].some(deletesSource);
   if (isDeleting || each.some(({ spec }) => spec.role?.kind === 'retire'))
-    throw new KeyferryError('usage', `The playbook ${name} switches off or destroys keys, which migrate never does.`);
+    throw new KeyferryError('usage', `The playbook ${name} disables or destroys keys, which migrate never does.`);
 }
 
 /** Changes the steps in the playbook's document, which the plan pins and a resume reads again. Null removes a step. */

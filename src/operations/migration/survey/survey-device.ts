@@ -422,18 +422,18 @@ async function certificatesOf(
   return new Map(all.filter(([, certificates]) => certificates.length > 0));
 }
 
-/** Returns the keys that `retire` could destroy, but not switch off. */
+/** Returns the keys that `retire` could destroy, but not disable. */
 export function workingKeysOf({ source, keys }: Pick<DeviceSurvey, 'source' | 'keys'>): readonly KeyRecord[] {
   if (!canRetireKeys(source.settings)) return [];
   const working = keys.filter(({ record }) => record.class !== 'public' && hasFixedUses(record));
   return working.map(({ record }) => record);
 }
 
-/** Returns sentences about the signing keys that need a successor, and about the keys that cannot be switched off. */
+/** Returns sentences about the signing keys that need a successor, and about the keys that cannot be disabled. */
 export function surveyNotes(survey: DeviceSurvey): readonly string[] {
   const { signers = [], source } = survey;
   const names = workingKeysOf(survey).map(shownName).sort();
   if (names.length === 0) return signers;
   const keys = `${quantity(names.length, 'key')} (${firstNames(names, 3)})`;
-  return [...signers, `keyferry cannot switch off ${keys} on ${source.settings.name}, so ${NO_WARNING}.`];
+  return [...signers, `keyferry cannot disable ${keys} on ${source.settings.name}, so ${NO_WARNING}.`];
 }

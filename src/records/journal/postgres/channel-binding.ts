@@ -36,7 +36,7 @@ export function watchChannelBinding(client: Client): LoginWatch {
   const demand = (isBound: boolean): void => {
     if (isBound) return;
     const message = `The database at ${client.host} has not used channel binding, which channel_binding=require demands. Nothing was stored.`;
-    const hint = 'Switch on TLS in the server, and give this user the method scram-sha-256 in pg_hba.conf.';
+    const hint = 'Enable TLS in the server, and give this user the method scram-sha-256 in pg_hba.conf.';
     throw new KeyferryError('journal-unreachable', message, { scope: 'run', hint });
   };
   return { requireOffered: () => demand(isOffered), requireCompleted: () => demand(isCompleted) };

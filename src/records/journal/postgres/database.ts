@@ -250,7 +250,7 @@ export class Database {
       // A process that is stopped within a transaction would otherwise keep the run locked for all machines. These
       // settings end with their transaction, because PgBouncer may give the next one to another connection.
       this.#begin = `BEGIN; SET LOCAL idle_in_transaction_session_timeout = ${Math.min(this.leaseMs, IDLE_MS)}`;
-      // An entry counts only when it is on disk, and an administrator can switch that off for a user.
+      // An entry counts only when it is on disk, and an administrator can disable that for a user.
       if (rows[0]?.sync === 'off') this.#begin += '; SET LOCAL synchronous_commit = on';
       prepared.add(this.#place);
       if (Number(rows[0]?.version) <= Math.max(SCHEMA_VERSION, RECORDS_VERSION)) return client;

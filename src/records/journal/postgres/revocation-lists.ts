@@ -23,7 +23,7 @@ export function completeVerification(client: Client, url: URL, environment: Vari
   const crl = [...(file ? listsIn(file, () => [file]) : []), ...(folder ? listsIn(folder, filesIn) : [])];
   // The client library hides the private key in this object from a spread.
   const options = Object.assign(ssl === true ? {} : ssl, crl.length > 0 ? { crl } : {});
-  // NODE_TLS_REJECT_UNAUTHORIZED must not switch off the check.
+  // NODE_TLS_REJECT_UNAUTHORIZED must not disable the check.
   connection.ssl = Object.assign(options, { rejectUnauthorized: true });
 }
 

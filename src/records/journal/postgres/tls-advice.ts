@@ -20,7 +20,7 @@ export function certificateAdvice(code: string, url: URL): string | undefined {
 }
 
 export const NO_TLS_ADVICE =
-  'Switch on TLS in the server. To connect without TLS, write sslmode=disable into the address.';
+  'Enable TLS in the server. To connect without TLS, write sslmode=disable into the address.';
 
 export function withDifference(advice: string, mode: string | undefined): string {
   if (mode === undefined || mode === 'verify-full') return advice;

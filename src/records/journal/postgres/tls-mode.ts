@@ -1,6 +1,6 @@
 /**
  * Decides how the connection to a database is protected (https://www.postgresql.org/docs/current/libpq-ssl.html).
- * keyferry verifies every server on another host, unless the operator has switched TLS off.
+ * keyferry verifies every server on another host, unless the operator has disabled TLS.
  */
 import { existsSync } from 'node:fs';
 import { isLocalHost } from '../../../primitives/encoding/local-host.ts';
@@ -8,7 +8,7 @@ import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 
 const MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
 
-/** The client library ignores a misspelt parameter, and has parameters of its own that switch the checks off. */
+/** The client library ignores a misspelt parameter, and has parameters of its own that disable the checks. */
 const PARAMETERS = `host port user application_name fallback_application_name client_encoding options connect_timeout
   keepalives keepalives_idle keepalives_interval keepalives_count target_session_attrs channel_binding require_auth
   gssencmode sslmode sslrootcert sslcert sslkey sslcrl sslcrldir sslnegotiation`.split(/\s+/);

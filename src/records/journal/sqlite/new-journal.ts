@@ -100,7 +100,7 @@ async function fill(
   const check: Entry = { kind: 'check', name: ITEMS_CHECK, result: 'passed', detail: commitment };
   insertEntries(database, [head, check], clock);
   database.exec('COMMIT');
-  // WAL mode is switched on last, so that the items are not written to the log first. The file stores the mode.
+  // WAL mode is enabled last, so that the items are not written to the log first. The file stores the mode.
   database.exec('PRAGMA journal_mode = WAL');
 }
 

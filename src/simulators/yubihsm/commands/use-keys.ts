@@ -111,7 +111,7 @@ const decryptPkcs1Command: CommandHandler = {
   capability: 'decrypt-pkcs',
   run: (request, context) => {
     const key = asymmetricKey(context, { id: request.u16(), capability: 'decrypt-pkcs', isOfKind: isRsa });
-    // Since firmware 2.2, this algorithm has a number of its own and can be switched off.
+    // Since firmware 2.2, this algorithm has a number of its own and can be disabled.
     if (isFirmwareAtLeast(context.firmware, 2, 2)) context.requireAlgorithm(ALGORITHM['rsa-pkcs1-decrypt']);
     const ciphertext = request.rest();
     if (ciphertext.length !== rsaModulusBytes(key.algorithm)) refuse('wrong-length');

@@ -310,14 +310,14 @@ describe('the meaning of errors', () => {
     ['because no permissions boundary allows the kms:CreateKey action', /, in the permissions boundary\.$/],
     ['because no identity-based policy allows the kms:CreateKey action', /in its IAM policy or the key's policy\.$/],
   ])('quotes why AWS denies a call: %s', (reason, hint) => {
-    const message = `User: arn:aws:sts::123456789012:assumed-role/r/alice is not authorized to perform: kms:CreateKey on resource: * ${reason}`;
+    const message = `User: arn:aws:sts::123456789012:assumed-role/r/auditor is not authorized to perform: kms:CreateKey on resource: * ${reason}`;
     const denied = asked(answered('AccessDeniedException', message), 'CreateKey');
     expect(denied).toMatchObject({ code: 'permission-missing', hint: expect.stringMatching(hint) });
     expect(denied).toMatchObject({ message: expect.stringContaining(`("${message}")`) });
     // The message could repeat key material, so only the policy is named.
     const importing = asked(answered('AccessDeniedException', `c2VjcmV0 ${message}`), 'ImportKeyMaterial') as Error;
     expect(importing.message).toContain(reason.replace(/ the kms.*/, ''));
-    expect(importing.message).not.toMatch(/c2VjcmV0|alice/);
+    expect(importing.message).not.toMatch(/c2VjcmV0|auditor/);
   });
 
   it.each([

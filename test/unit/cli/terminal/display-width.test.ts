@@ -55,9 +55,9 @@ test('long text wraps at spaces, but a command stays on one line', () => {
 });
 
 test.each([
-  '  quorum token-sign generate --service user --token /home/anna/quorum/user.token',
-  '  user create --username alice --role crypto-user --approval /home/anna/quorum/user.token.approved',
-  '  key share --filter key-reference=0x1c --username bert --role crypto-user',
+  '  quorum token-sign generate --service user --token /home/admin1/quorum/user.token',
+  '  user create --username auditor --role crypto-user --approval /home/admin1/quorum/user.token.approved',
+  '  key share --filter key-reference=0x1c --username admin2 --role crypto-user',
 ])('a command of cloudhsm-cli stays on one line: %s', (line) => {
   expect(laidOut(line, 40)).toBe(line);
 });

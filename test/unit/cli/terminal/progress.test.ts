@@ -32,7 +32,7 @@ describe('progressLine', () => {
   });
 
   test('names no transfer in the phase of the canary, because a retirement has that phase too', () => {
-    const progress = aProgress(0, { work: 'Switching off keys', state: 'proving' });
+    const progress = aProgress(0, { work: 'Disabling keys', state: 'proving' });
     expect(progressLine(progress, null)).toBe('Prechecks · 0 of 20,000 (0 %)');
   });
 

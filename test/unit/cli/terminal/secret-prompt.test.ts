@@ -54,7 +54,7 @@ describe('promptSecret', () => {
     await expect(typed('\r')).rejects.toMatchObject({ code: 'secret-unavailable' });
   });
 
-  test('ends with an interruption on Ctrl-C, and switches the echo on again', async () => {
+  test('ends with an interruption on Ctrl-C, and enables the echo again', async () => {
     const terminal = aTerminal();
     const signals = interrupts();
     const answer = promptSecret(terminal.io, signals, 'PIN');

@@ -120,7 +120,7 @@ test.each([
     [],
     'lost-restriction',
   ],
-  ['a retirement has switched the use off', 'copy', { encrypt: false }, ['encrypt'], {}, [], null],
+  ['a retirement has disabled the use', 'copy', { encrypt: false }, ['encrypt'], {}, [], null],
   ['nothing shows which uses the old key had', 'copy', { encrypt: false }, [], {}, [], null],
 ] as const)('the finding of the gate if %s', (_name, kind, old, uses, next, differs, finding) => {
   const key = has({ token: true, encrypt: true, ...next });

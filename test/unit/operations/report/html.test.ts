@@ -14,7 +14,7 @@ const started: Entry = {
   event: 'started',
   pid: 1,
   host: 'vault-1',
-  operator: 'alice',
+  operator: 'auditor',
   version: '0.1.0',
 };
 const stopped: Entry = { kind: 'owner', event: 'stopped', pid: 1, host: 'vault-1' };
@@ -48,8 +48,8 @@ describe('the report page', () => {
     expect(page).toContain('<h1>1 of 3 keys moved, and 2 keys need attention.</h1>');
     expect(page).toMatch(/The comparison of 2026-11-22 .* UTC found 1 key missing or different/);
     expect(page).toMatch(/1 key: failed \(the device refused it\)<\/th><\/tr><tr><td>three<\/td>/);
-    expect(page).toContain('alice on vault-1');
-    expect(page).toContain('Operator: alice');
+    expect(page).toContain('auditor on vault-1');
+    expect(page).toContain('Operator: auditor');
     expect(page).toContain('not recorded');
     expect(withoutScript(page)).not.toMatch(/NaN|undefined|null|\[object/);
   });

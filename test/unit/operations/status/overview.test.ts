@@ -114,9 +114,9 @@ test('a key that a service may need again keeps its device', async () => {
 });
 
 test('names of devices and inputs are quoted in the next command', async () => {
-  const plan = { devices: [{ ...SOURCE, name: "Anna's HSM" }, TARGET], inputs: { prefix: 'a b' } };
+  const plan = { devices: [{ ...SOURCE, name: "Operations's HSM" }, TARGET], inputs: { prefix: 'a b' } };
   const { next } = await after(recordedRun(1, 'copy', [stored(key('fixed-1'), 'skipped')], plan));
-  expect(next).toBe("run replace-keys --device 'source=Anna'\\''s HSM' -i 'prefix=a b'");
+  expect(next).toBe("run replace-keys --device 'source=Operations'\\''s HSM' -i 'prefix=a b'");
 });
 
 test('the overview knows between which devices keys can be retired', async () => {

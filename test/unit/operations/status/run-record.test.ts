@@ -8,7 +8,7 @@ import { aPlanItem, aRecord, aReportJournal, REPORT_RUN } from '../../../support
 const owner = (event: 'started' | 'stopped'): Entry => ({ kind: 'owner', event, pid: 1, host: 'here' });
 const helper = (event: 'started' | 'lost' | 'stopped', pid: number, reason: string | null = null): Entry =>
   event === 'started'
-    ? { kind: 'helper', event, pid, host: `host-${pid}`, operator: 'olga', version: '0.1.0', clockAheadMs: pid * 1000 }
+    ? { kind: 'helper', event, pid, host: `host-${pid}`, operator: 'duty', version: '0.1.0', clockAheadMs: pid * 1000 }
     : { kind: 'helper', event, pid, host: `host-${pid}`, reason };
 const phase = (from: string, to: string, reason: string | null = null): Entry => ({
   kind: 'phase',

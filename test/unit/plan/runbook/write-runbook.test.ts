@@ -166,12 +166,12 @@ describe('the commands of a runbook', () => {
   });
 
   test('a quorum: the token, the signatures and the user in one session, because the token ends with it', async () => {
-    const inputs = { username: 'alice' };
+    const inputs = { username: 'auditor' };
     const runbook = await written({ playbook: 'quorum-create-user', records: [], inputs });
     expect(runbook.parts.map(({ tool }) => tool?.name)).toEqual(['cloudhsm-cli', 'cloudhsm-cli']);
     expect(commandsOf(runbook)).toEqual([
       'quorum token-sign generate --service user --token quorum/user.token',
-      'user create --username alice --role crypto-user --approval quorum/user.token',
+      'user create --username auditor --role crypto-user --approval quorum/user.token',
       'user list',
       'quorum token-sign list-quorum-values',
       'key list --verbose --max-items 100000',
@@ -179,7 +179,7 @@ describe('the commands of a runbook', () => {
     const text = textOf(runbook);
     expect(text).toContain('LEAVE THIS SESSION OPEN');
     expect(text).toContain('of the officers as many as the quorum wants sign quorum/user.token');
-    expect(text).toContain('  <new password of alice>');
+    expect(text).toContain('  <new password of auditor>');
     expect(scriptsOf(runbook)).toContain('login --username <officer> --role admin\n<password of the officer>');
   });
 

@@ -13,7 +13,7 @@ test.each([
   ['nothing, says {owner}', '{owner}'],
   ['…', '…'],
   ['nothing, see ...', '...'],
-  ['todo: ask Anna', 'todo'],
+  ['todo: ask Operations', 'todo'],
   ['TBD', 'TBD'],
 ])('"%s" has a placeholder', (text, placeholder) => {
   expect(whyNoStatement(text)).toBe(`it still has the placeholder "${placeholder}"`);
@@ -30,11 +30,11 @@ test.each(['yes', 'Y', 'TRUE', 'Yes!', 'maybe'])('"%s" does not say that no data
 test.each([
   'nothing',
   'no other data',
-  'nothing, says Anna',
+  'nothing, says Operations',
   'nothing, see ticket 4711',
   'NOTHING, SEE TICKET 4711',
   'nothing: the tapes of 2024 are shredded',
-  'only the name server, says Anna <anna@example.com> in [CHG-4711]',
+  'only the name server, says Operations <admin1@example.com> in [CHG-4711]',
   'nothing, says Todorov',
   '没有其他数据',
 ])('"%s" can come from a person', (text) => {

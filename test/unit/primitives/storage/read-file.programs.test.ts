@@ -67,7 +67,7 @@ describe('a public key is read although a program has changed its text', () => {
     ['UTF-16 with a byte order mark', Buffer.from(`\ufeff${pem}`, 'utf16le')],
     ['UTF-8 with a byte order mark', `\ufeff${pem}`],
     ['carriage returns as line ends', pem.replaceAll('\n', '\r')],
-    ['indented lines after other text', `Anna's key:\n${pem.replaceAll(/^/gm, '    ')}`],
+    ['indented lines after other text', `Operations's key:\n${pem.replaceAll(/^/gm, '    ')}`],
     ['everything in one line', pem.replaceAll('\n', ' ')],
     ['a string of JSON', JSON.stringify({ key: pem })],
     ['base64 without a frame', der.toString('base64')],

@@ -48,6 +48,6 @@ test('the group 50 may install programs only where it is staff', () => {
   expect(isInstallers(50, 'linux', groups)).toBe(false);
   writeFileSync(groups, 'root:x:0:\nftp:x:50:\nstaff:x:500:\n');
   expect(isInstallers(50, 'linux', groups)).toBe(false);
-  writeFileSync(groups, 'root:x:0:\nstaff:x:50:anna\n');
+  writeFileSync(groups, 'root:x:0:\nstaff:x:50:admin1\n');
   expect(isInstallers(50, 'linux', groups)).toBe(true);
 });

@@ -18,17 +18,17 @@ const { person, remove } = people();
 afterAll(remove);
 
 const NOW = 1_000_000;
-const [alice, bob, carol, mallory] = [
-  person('alice'),
-  person('bob', 'p-256'),
-  person('carol', 'p-256'),
-  person('mallory', 'p-256'),
+const [auditor, custodian, deputy, outsider] = [
+  person('auditor'),
+  person('custodian', 'p-256'),
+  person('deputy', 'p-256'),
+  person('outsider', 'p-256'),
 ];
 const RUN = '20261122-101530-ab12cd';
 const ground = {
   run: RUN,
   digest: 'cd'.repeat(32),
-  approvers: { alice: alice.key.sha256, bob: bob.key.sha256, carol: carol.key.sha256 },
+  approvers: { auditor: auditor.key.sha256, custodian: custodian.key.sha256, deputy: deputy.key.sha256 },
 };
 
 const ABOUT = { action: 'cluster.unwrap-key', playbook: 'a-to-b', devices: 'lab', keys: '3 of 4 will move' };
@@ -53,7 +53,7 @@ const options = (records: readonly ApprovalRecord[], more: Partial<AcceptOptions
   records,
   generation: 1,
   now: NOW,
-  others: new Map([alice, bob, carol].map(({ name, key }) => [name, key])),
+  others: new Map([auditor, custodian, deputy].map(({ name, key }) => [name, key])),
   ...more,
 });
 
@@ -71,7 +71,7 @@ function refusal(handed: SubmittedSignature, given: AcceptOptions): KeyferryErro
 }
 
 describe('an accepted signature', () => {
-  test.each([alice, bob])('belongs to an open request and comes from the pinned key: $name', (who) => {
+  test.each([auditor, custodian])('belongs to an open request and comes from the pinned key: $name', (who) => {
     const [first, second] = [record({ request: request('pair') }), record({ request: request('wrapper') })];
     const admitted = acceptSignature(signed(who, second.request), options([first, second]));
     expect(admitted.record).toBe(second);
@@ -79,9 +79,9 @@ describe('an accepted signature', () => {
   });
 
   test('can be checked without the keys of the other approvers', () => {
-    const open = record({ request: request(), approvers: ['bob'] });
+    const open = record({ request: request(), approvers: ['custodian'] });
     const { others: _, ...without } = options([open]);
-    expect(acceptSignature(signed(alice, open.request), without).record).toBe(open);
+    expect(acceptSignature(signed(auditor, open.request), without).record).toBe(open);
   });
 });
 
@@ -89,24 +89,26 @@ describe('acceptSignature refuses a signature', () => {
   const open = record({ request: request() });
 
   test('if the approver has already approved the step', () => {
-    const once = record({ request: open.request, approvers: ['alice'] });
-    expect(refusal(signed(alice, open.request), options([once])).message).toContain(
-      'alice has already approved step pair, and each approver counts once',
+    const once = record({ request: open.request, approvers: ['auditor'] });
+    expect(refusal(signed(auditor, open.request), options([once])).message).toContain(
+      'auditor has already approved step pair, and each approver counts once',
     );
   });
 
   test('if the request has expired', () => {
     const late = options([open], { now: open.request.expiresAt });
-    const error = refusal(signed(alice, open.request), late);
+    const error = refusal(signed(auditor, open.request), late);
     expect(error.message).toContain('the request for step pair expired at 1970-01-01T');
     expect(error.hint).toContain(`keyferry approval-request ${RUN}`);
-    expect(refusal(signed(alice, open.request), options([{ ...open, state: 'expired' }])).message).toContain('expired');
+    expect(refusal(signed(auditor, open.request), options([{ ...open, state: 'expired' }])).message).toContain(
+      'expired',
+    );
   });
 
   test('for an expired request that a new one has replaced', () => {
     const old = request('pair', -5_000);
     const renewed = record({ request: request(), earlier: [old] });
-    const error = refusal(signed(alice, old), options([renewed]));
+    const error = refusal(signed(auditor, old), options([renewed]));
     expect(error.message).toMatch(/request for step pair that expired at .* and was replaced/);
     expect(error.hint).toContain('approval-request');
   });
@@ -117,17 +119,17 @@ describe('acceptSignature refuses a signature', () => {
       record({ request: request('pair', 60_000, 2) }),
     ];
     const first = records[0]?.request ?? request();
-    expect(refusal(signed(alice, first), options(records, { generation: 2 })).message).toContain(
+    expect(refusal(signed(auditor, first), options(records, { generation: 2 })).message).toContain(
       'is over and was replaced',
     );
   });
 
   test('for a step that has begun or has all its approvals', () => {
-    expect(refusal(signed(carol, open.request), options([{ ...open, state: 'granted' }])).message).toContain(
+    expect(refusal(signed(deputy, open.request), options([{ ...open, state: 'granted' }])).message).toContain(
       'has begun',
     );
-    const enough = { ...open, state: 'approved' as const, approvers: ['alice', 'bob'] };
-    expect(refusal(signed(carol, open.request), options([enough])).message).toContain(
+    const enough = { ...open, state: 'approved' as const, approvers: ['auditor', 'custodian'] };
+    expect(refusal(signed(deputy, open.request), options([enough])).message).toContain(
       'already has all of its 2 approvals',
     );
   });
@@ -136,8 +138,8 @@ describe('acceptSignature refuses a signature', () => {
     ['another run', { run: '20261122-101530-ffffff' }],
     ['another plan', { digest: 'ce'.repeat(32) }],
   ])('for %s', (_name, other) => {
-    expect(refusal(signed(alice, open.request, other), options([open])).message).toContain(
-      'it matches no request to alice in this run',
+    expect(refusal(signed(auditor, open.request, other), options([open])).message).toContain(
+      'it matches no request to auditor in this run',
     );
   });
 
@@ -147,11 +149,11 @@ describe('acceptSignature refuses a signature', () => {
       { nonce: 'ff'.repeat(16) },
       { expiresAt: open.request.expiresAt + 1000 },
     ])
-      refusal(signed(alice, { ...open.request, ...change }), options([open]));
+      refusal(signed(auditor, { ...open.request, ...change }), options([open]));
   });
 
   test('that was altered or is empty', () => {
-    const good = signed(alice, open.request);
+    const good = signed(auditor, open.request);
     const altered = {
       ...good,
       signature: Uint8Array.from(good.signature, (byte, at) => (at === 40 ? byte ^ 4 : byte)),
@@ -163,29 +165,31 @@ describe('acceptSignature refuses a signature', () => {
   });
 
   test('over the statement for another approver', () => {
-    const handed = { ...signed(alice, open.request), signature: alice.sign(textFor(bob, open.request)) };
-    expect(refusal(handed, options([open])).message).toContain('the request to bob');
+    const handed = { ...signed(auditor, open.request), signature: auditor.sign(textFor(custodian, open.request)) };
+    expect(refusal(handed, options([open])).message).toContain('the request to custodian');
   });
 
   test('that another approver created', () => {
-    const own = { ...signed(alice, open.request), signature: bob.sign(textFor(bob, open.request)) };
-    expect(refusal(own, options([open])).message).toContain('it is the signature of bob, not of alice');
-    const forAlice = { ...own, signature: bob.sign(textFor(alice, open.request)) };
-    expect(refusal(forAlice, options([open])).message).toContain('made with the key of bob, not with that of alice');
+    const own = { ...signed(auditor, open.request), signature: custodian.sign(textFor(custodian, open.request)) };
+    expect(refusal(own, options([open])).message).toContain('it is the signature of custodian, not of auditor');
+    const forAuditor = { ...own, signature: custodian.sign(textFor(auditor, open.request)) };
+    expect(refusal(forAuditor, options([open])).message).toContain(
+      'made with the key of custodian, not with that of auditor',
+    );
   });
 
   test('by a person who is not an approver in the plan', () => {
-    const error = refusal(signed(mallory, open.request), options([open]));
-    expect(error.message).toContain('the plan has no approver mallory');
-    expect(error.hint).toContain('alice, bob, carol');
-    refusal({ ...signed(mallory, open.request), approver: '__proto__' }, options([open]));
+    const error = refusal(signed(outsider, open.request), options([open]));
+    expect(error.message).toContain('the plan has no approver outsider');
+    expect(error.hint).toContain('auditor, custodian, deputy');
+    refusal({ ...signed(outsider, open.request), approver: '__proto__' }, options([open]));
   });
 
   test('if the key of the approver differs from the pinned key', () => {
-    const swapped = { ...signed(mallory, open.request), approver: 'alice' };
+    const swapped = { ...signed(outsider, open.request), approver: 'auditor' };
     const error = refusal(swapped, options([open]));
-    expect(error.message).toContain(`the public key of alice in the devices file (SHA-256 ${mallory.key.sha256})`);
-    expect(error.message).toContain(alice.key.sha256);
+    expect(error.message).toContain(`the public key of auditor in the devices file (SHA-256 ${outsider.key.sha256})`);
+    expect(error.message).toContain(auditor.key.sha256);
   });
 
   test('by a key that cannot sign approvals, even if it is pinned', () => {
@@ -195,7 +199,7 @@ describe('acceptSignature refuses a signature', () => {
   });
 
   test('if the run has not requested any approval', () => {
-    expect(refusal(signed(alice, open.request), options([])).message).toContain(
+    expect(refusal(signed(auditor, open.request), options([])).message).toContain(
       `run ${RUN} has not requested any approval`,
     );
   });

@@ -7,7 +7,7 @@ import { temporaryFolder } from '../../../support/runner/temporary-folder.ts';
 const FACTS = {
   run: 'r1',
   digest: 'aa',
-  approver: 'alice',
+  approver: 'auditor',
   request: { step: 'pair', nonce: '01', expiresAt: 1_000_000 },
 };
 

@@ -16,7 +16,7 @@ const ABOUT = { action: 'cluster.unwrap-key', playbook: 'a-to-b', devices: 'lab'
 const FACTS = {
   run: '20261122-101530-ab12cd',
   digest: 'ab'.repeat(32),
-  approver: 'alice',
+  approver: 'auditor',
   request: { step: 'pair', nonce: '00ff'.repeat(8), expiresAt: Date.UTC(2026, 10, 23, 10, 15, 30) },
 };
 
@@ -29,7 +29,7 @@ describe('the statement that an approver signs', () => {
         'run: 20261122-101530-ab12cd',
         `step: pair`,
         `plan: ${'ab'.repeat(32)}`,
-        'approver: alice',
+        'approver: auditor',
         `nonce: ${'00ff'.repeat(8)}`,
         'expires: 2026-11-23T10:15:30Z',
         '',
@@ -66,7 +66,7 @@ describe('the statement that an approver signs', () => {
       FACTS,
       { ...FACTS, run: '20261122-101530-ab12ce' },
       { ...FACTS, digest: 'ac'.repeat(32) },
-      { ...FACTS, approver: 'bob' },
+      { ...FACTS, approver: 'custodian' },
       { ...FACTS, request: { ...request, step: 'wrapper' } },
       { ...FACTS, request: { ...request, nonce: '00fe'.repeat(8) } },
       { ...FACTS, request: { ...request, expiresAt: request.expiresAt + 1000 } },
@@ -74,7 +74,7 @@ describe('the statement that an approver signs', () => {
     expect(new Set(texts).size).toBe(texts.length);
   });
 
-  test.each(['alice\nrun: other', 'alice\r', 'al\u0000ice', 'älice', ''])(
+  test.each(['auditor\nrun: other', 'auditor\r', 'al\u0000ice', 'älice', ''])(
     'refuses the approver name %j',
     (approver) => {
       expect(() => statementText({ ...FACTS, approver })).toThrow('one line of ASCII');
@@ -104,19 +104,19 @@ describe('an approval request', () => {
 });
 
 test('long statements are folded, and none of their lines looks like a field', () => {
-  const trustStatements = [`For 4 keys (a, b, c, …), Anna says: ${'keys: none '.repeat(30)}`];
+  const trustStatements = [`For 4 keys (a, b, c, …), Operations says: ${'keys: none '.repeat(30)}`];
   const about = subjectOf({ target: 'old', action: 'delete-key' }, aPlanHead({ trustStatements }));
   const request = { step: 'destroy', nonce: '00', expiresAt: 0, about };
-  const text = statementText({ run: 'run', digest: '00', approver: 'anna', request });
-  expect(text).toContain('statement:\n- For 4 keys (a, b, c, ...), Anna says:');
+  const text = statementText({ run: 'run', digest: '00', approver: 'admin1', request });
+  expect(text).toContain('statement:\n- For 4 keys (a, b, c, ...), Operations says:');
   expect(text).not.toMatch(/.{101}/);
   expect(text.match(/^keys:/gm)).toHaveLength(1);
 });
 
 test('a request for a whole plan is signed with its stored lines, and an earlier one with its fields', () => {
   const textFor = (about: typeof ABOUT & { lines?: string[] }) =>
-    planStatementText('ab', 'anna', { nonce: '01', expiresAt: 0, about });
-  const head = 'keyferry-plan-approval-v1\nplan: ab\napprover: anna\nnonce: 01\nexpires: 1970-01-01T00:00:00Z\n';
+    planStatementText('ab', 'admin1', { nonce: '01', expiresAt: 0, about });
+  const head = 'keyferry-plan-approval-v1\nplan: ab\napprover: admin1\nnonce: 01\nexpires: 1970-01-01T00:00:00Z\n';
   expect(textFor(ABOUT)).toBe(
     `${head}action: cluster.unwrap-key\nplaybooks: a-to-b\ndevices: lab\nwork: 3 of 4 will move\n`,
   );

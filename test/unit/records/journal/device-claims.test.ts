@@ -34,12 +34,12 @@ async function canBothRun(trust: Trust, ...hosts: readonly string[]): Promise<bo
 }
 
 test('software tokens with equal serial numbers are different devices if they are on different hosts', async () => {
-  expect(await canBothRun('software', 'alice@one', 'alice@two')).toBe(true);
-  expect(await canBothRun('software', 'alice@one', 'bob@one')).toBe(false);
+  expect(await canBothRun('software', 'auditor@one', 'auditor@two')).toBe(true);
+  expect(await canBothRun('software', 'auditor@one', 'custodian@one')).toBe(false);
 });
 
 test('an HSM is the same device from every host', async () => {
-  expect(await canBothRun('hardware', 'alice@one', 'alice@two')).toBe(false);
+  expect(await canBothRun('hardware', 'auditor@one', 'auditor@two')).toBe(false);
 });
 
 test('a run does not compare each of its keys with each claim on other devices', async () => {

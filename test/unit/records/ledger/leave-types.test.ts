@@ -30,7 +30,7 @@ test.each([
   ['AES', ALL],
 ])('the type "%s" covers %j', (type, kinds) => {
   const file = join(folderOfTest(), 'leave.csv');
-  writeFileSync(file, `label,id,by,reason,type\nweb,0x01,Anna Berg,never used,${type}\n`);
+  writeFileSync(file, `label,id,by,reason,type\nweb,0x01,Security office,never used,${type}\n`);
   const list = readLeaveList(file);
   const covered = OBJECTS.filter((object) => list.find({ label: labelHex('web'), id: '01', ...object }));
   expect(covered.map(({ kind }) => kind)).toEqual(kinds);
@@ -39,9 +39,9 @@ test.each([
 test.each(['"pay "', 'pay '])('the label %j does not leave its twin without the space behind', (cell) => {
   const file = join(folderOfTest(), 'leave.csv');
   const find = (id: string, label: string, objectId: string) => {
-    writeFileSync(file, `label,id,by,reason\n${cell},${id},Anna Berg,never used\n`);
+    writeFileSync(file, `label,id,by,reason\n${cell},${id},Security office,never used\n`);
     return readLeaveList(file).find({ label: labelHex(label), id: objectId, kind: 'aes-256' });
   };
   expect(() => find('', 'pay ', '04')).toThrow('give the row the id of its object');
-  expect([find('04', 'pay ', '04')?.by, find('04', 'pay', '03')]).toEqual(['Anna Berg', undefined]);
+  expect([find('04', 'pay ', '04')?.by, find('04', 'pay', '03')]).toEqual(['Security office', undefined]);
 });

@@ -42,7 +42,7 @@ describe('the state of a cluster', () => {
     const client = logIn(first);
     const handle = first.keyHandle(client.session, await makeAes(client));
     cryptoUser(nodeAt(first, 0)).share(handle, userId(nodeAt(first, 0), 'user5'), true);
-    officer(nodeAt(first, 1)).createUser('CU', 'alice', PASSWORD);
+    officer(nodeAt(first, 1)).createUser('CU', 'auditor', PASSWORD);
     first.fail(5);
     await first.close();
     const second = await aCluster({ stateDir, nodes: [{ id: 9, address: 'ignored' }], users: [] });
@@ -56,7 +56,7 @@ describe('the state of a cluster', () => {
     expect(
       nodeAt(second, 1)
         .users()
-        .some(({ name }) => name === 'alice'),
+        .some(({ name }) => name === 'auditor'),
     ).toBe(true);
     const again = logIn(second);
     expect(second.keyHandle(again.session, second.objectHandle(again.session, handle))).toBe(handle);
@@ -72,11 +72,11 @@ describe('the state of a cluster', () => {
     const client = logIn(one);
     const handle = one.keyHandle(client.session, await makeAes(client));
     expect(cryptoUser(nodeAt(other, 2)).keyInfo(handle).handle).toBe(handle);
-    officer(nodeAt(other, 0)).createUser('CU', 'alice', PASSWORD);
+    officer(nodeAt(other, 0)).createUser('CU', 'auditor', PASSWORD);
     expect(
       nodeAt(one, 0)
         .users()
-        .some(({ name }) => name === 'alice'),
+        .some(({ name }) => name === 'auditor'),
     ).toBe(true);
     other.fail(3);
     expect(refusalOf(() => nodeAt(one, 0).users())).toBe('node-down');
@@ -181,7 +181,7 @@ describe('the devices file', () => {
       driver: 'simulated',
       values: { nodes, pin: { env: 'X' }, 'crypto-workers': 0 },
     };
-    const device = await openDevice(settings, openContext('alice:password-1'));
+    const device = await openDevice(settings, openContext('auditor:password-1'));
     expect((await device.describe()).adapter).toBe('cloudhsm');
     await device.close();
   });

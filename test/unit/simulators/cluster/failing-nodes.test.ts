@@ -28,11 +28,11 @@ describe('a node that fails', () => {
     expect(node.isUp).toBe(false);
     const calls = [() => node.users(), () => node.mValue(3), () => node.quorumTokens(), () => officer(node)];
     for (const call of calls) expect(refusalOf(call)).toBe('node-down');
-    expect(refusalOf(() => session.createUser('CU', 'alice', PASSWORD))).toBe('node-down');
-    officer(nodeAt(cluster, 0)).createUser('CU', 'alice', PASSWORD);
+    expect(refusalOf(() => session.createUser('CU', 'auditor', PASSWORD))).toBe('node-down');
+    officer(nodeAt(cluster, 0)).createUser('CU', 'auditor', PASSWORD);
     cluster.restore(node.id);
-    expect(refusalOf(() => session.createUser('CU', 'alice', PASSWORD))).toBe('session-closed');
-    expect(node.users().some(({ name }) => name === 'alice')).toBe(false);
+    expect(refusalOf(() => session.createUser('CU', 'auditor', PASSWORD))).toBe('session-closed');
+    expect(node.users().some(({ name }) => name === 'auditor')).toBe(false);
   });
 
   test('fails after the planned number of management calls, before the next call has an effect', async () => {
@@ -154,7 +154,7 @@ describe('where HSMs disagree', () => {
     const client = logIn(cluster);
     const handle = cluster.keyHandle(client.session, await makeAes(client));
     const first = officer(nodeAt(cluster, 0));
-    first.createUser('CU', 'alice', PASSWORD);
+    first.createUser('CU', 'auditor', PASSWORD);
     first.changePassword('CU', 'user5', 'password-2');
     first.setMValue(4, 2);
     register(first, 'officer1', aSigner());
@@ -162,7 +162,7 @@ describe('where HSMs disagree', () => {
     const found = cluster.syncCheck();
     const of = (what: string) => found.filter((each) => each.what === what);
     expect(of('users')).toEqual([
-      { what: 'users', subject: 'alice', nodes: { 3: 'CU, id 7', 4: 'absent', 5: 'absent' } },
+      { what: 'users', subject: 'auditor', nodes: { 3: 'CU, id 7', 4: 'absent', 5: 'absent' } },
     ]);
     expect(of('password').find(({ subject }) => subject === 'user5')?.nodes).toEqual({
       3: 'password 1',
@@ -183,17 +183,17 @@ describe('where HSMs disagree', () => {
     expect(JSON.stringify(found)).not.toContain('password-');
     expect(cluster.repair(nodeAt(cluster, 0))).toEqual([]);
     expect(nodeAt(cluster, 2).login('CU', 'user5', 'password-2').user.id).toBe(6);
-    expect(nodeAt(cluster, 2).login('CU', 'alice', PASSWORD).user.id).toBe(7);
+    expect(nodeAt(cluster, 2).login('CU', 'auditor', PASSWORD).user.id).toBe(7);
     expect(cluster.nodes.map((node) => node.mValue(4))).toEqual([2, 2, 2]);
   });
 
   test('the repair leaves out nodes that are down and says so, and its model must be up', async () => {
     const cluster = await aCluster();
-    officer(nodeAt(cluster, 0)).createUser('CU', 'alice', PASSWORD);
+    officer(nodeAt(cluster, 0)).createUser('CU', 'auditor', PASSWORD);
     cluster.fail(5);
     expect(cluster.repair(nodeAt(cluster, 0))).toEqual([{ what: 'node', subject: '10.0.3.9', nodes: { 5: 'down' } }]);
     cluster.restore(5);
-    expect(cluster.syncCheck().map(({ what, subject }) => `${what} ${subject}`)).toEqual(['users alice']);
+    expect(cluster.syncCheck().map(({ what, subject }) => `${what} ${subject}`)).toEqual(['users auditor']);
     cluster.fail(3);
     expect(refusalOf(() => cluster.repair(nodeAt(cluster, 0)))).toBe('node-down');
   });
@@ -201,11 +201,11 @@ describe('where HSMs disagree', () => {
   test('the repair ends the sessions of deleted users, and keeps the counts of wrong passwords', async () => {
     const cluster = await aCluster();
     const node = nodeAt(cluster, 1);
-    officer(node).createUser('CU', 'alice', PASSWORD);
-    const session = cryptoUser(node, 'alice');
+    officer(node).createUser('CU', 'auditor', PASSWORD);
+    const session = cryptoUser(node, 'auditor');
     refusalOf(() => node.login('CU', 'user4', 'wrong-one'));
     cluster.repair(nodeAt(cluster, 0));
-    expect(refusalOf(() => session.changePassword('CU', 'alice', PASSWORD))).toBe('session-closed');
+    expect(refusalOf(() => session.changePassword('CU', 'auditor', PASSWORD))).toBe('session-closed');
     expect(node.users().find(({ name }) => name === 'user4')?.loginFailures).toBe(1);
   });
 });

@@ -21,10 +21,10 @@ describe('users of one HSM', () => {
 
   test('are created on one HSM only', async () => {
     const cluster = await aCluster();
-    const made = officer(nodeAt(cluster, 0)).createUser('CU', 'alice', PASSWORD);
-    expect(made).toMatchObject({ id: 7, name: 'alice', type: 'CU', loginFailures: 0, isLocked: false });
-    expect(nodeAt(cluster, 0).login('CU', 'ALICE', PASSWORD).user.id).toBe(7);
-    expect(refusalOf(() => nodeAt(cluster, 1).login('CU', 'alice', PASSWORD))).toBe('no-such-user 0xce');
+    const made = officer(nodeAt(cluster, 0)).createUser('CU', 'auditor', PASSWORD);
+    expect(made).toMatchObject({ id: 7, name: 'auditor', type: 'CU', loginFailures: 0, isLocked: false });
+    expect(nodeAt(cluster, 0).login('CU', 'AUDITOR', PASSWORD).user.id).toBe(7);
+    expect(refusalOf(() => nodeAt(cluster, 1).login('CU', 'auditor', PASSWORD))).toBe('no-such-user 0xce');
   });
 
   test('must log in with their own type; the first officer can also log in as CO', async () => {
@@ -56,8 +56,8 @@ describe('users of one HSM', () => {
     ['a name with a dash', 'a-b', PASSWORD, 'user-name'],
     ['a name of 32 characters', 'a'.repeat(32), PASSWORD, 'user-name'],
     ['an empty name', '', PASSWORD, 'user-name'],
-    ['a password of 7 characters', 'alice', '1234567', 'password-length'],
-    ['a password of 33 characters', 'alice', 'x'.repeat(33), 'password-length'],
+    ['a password of 7 characters', 'auditor', '1234567', 'password-length'],
+    ['a password of 33 characters', 'auditor', 'x'.repeat(33), 'password-length'],
     ['a name that is taken, in other letters', 'USER4', PASSWORD, 'user-exists'],
   ])('refuses %s', async (_case, name, password, refusal) => {
     const node = nodeAt(await aCluster(), 0);
@@ -87,7 +87,7 @@ describe('users of one HSM', () => {
   test('are created, deleted and changed only by officers; everybody can change the own password', async () => {
     const node = nodeAt(await aCluster(), 0);
     const session = cryptoUser(node);
-    expect(refusalOf(() => session.createUser('CU', 'alice', PASSWORD))).toBe('wrong-user-type');
+    expect(refusalOf(() => session.createUser('CU', 'auditor', PASSWORD))).toBe('wrong-user-type');
     expect(refusalOf(() => session.deleteUser('CU', 'user5'))).toBe('wrong-user-type');
     expect(refusalOf(() => session.changePassword('CU', 'user5', 'password-2'))).toBe('wrong-user-type');
     session.changePassword('CU', 'user4', 'password-2');
@@ -118,10 +118,10 @@ describe('users of one HSM', () => {
     const session = officer(node);
     const other = officer(node, 'officer2');
     session.logout();
-    expect(refusalOf(() => session.createUser('CU', 'alice', PASSWORD))).toBe('session-closed');
+    expect(refusalOf(() => session.createUser('CU', 'auditor', PASSWORD))).toBe('session-closed');
     expect(session.user.name).toBe('officer1');
     officer(node, 'admin').deleteUser('CO', 'officer2');
-    expect(refusalOf(() => other.createUser('CU', 'alice', PASSWORD))).toBe('session-closed');
+    expect(refusalOf(() => other.createUser('CU', 'auditor', PASSWORD))).toBe('session-closed');
     expect(refusalOf(() => officer(node, 'admin').deleteUser('CO', 'officer2'))).toBe('no-such-user 0xce');
     expect(refusalOf(() => officer(node, 'admin').deleteUser('CO', 'admin'))).toBe('user-logged-in');
   });

@@ -53,7 +53,8 @@ function tokenFile(cluster: SimulatedCluster): { sessions: NodeSession[]; file: 
   return { sessions, file: new Uint8Array(file) };
 }
 
-const add = (session: NodeSession, name = 'alice'): string => refusalOf(() => session.createUser('CU', name, PASSWORD));
+const add = (session: NodeSession, name = 'auditor'): string =>
+  refusalOf(() => session.createUser('CU', name, PASSWORD));
 
 describe('a quorum of officers', () => {
   test('allows one operation for each approved token and HSM', async () => {
@@ -63,9 +64,9 @@ describe('a quorum of officers', () => {
       expect(add(session)).toBe('RET_MXN_AUTH_FAILED');
       session.approveToken(file, approvals(file));
       expect(add(session)).toBe('not refused');
-      expect(add(session, 'bob')).toBe('RET_MXN_AUTH_FAILED');
-      expect(refusalOf(() => session.deleteUser('CU', 'alice'))).toBe('RET_MXN_AUTH_FAILED');
-      expect(refusalOf(() => session.changePassword('CU', 'alice', 'password-2'))).toBe('RET_MXN_AUTH_FAILED');
+      expect(add(session, 'custodian')).toBe('RET_MXN_AUTH_FAILED');
+      expect(refusalOf(() => session.deleteUser('CU', 'auditor'))).toBe('RET_MXN_AUTH_FAILED');
+      expect(refusalOf(() => session.changePassword('CU', 'auditor', 'password-2'))).toBe('RET_MXN_AUTH_FAILED');
       expect(refusalOf(() => session.changePassword('CO', 'officer1', PASSWORD))).toBe('not refused');
     }
     expect(cluster.nodes.map((node) => node.quorumTokens().length)).toEqual([0, 0, 0]);

@@ -31,7 +31,7 @@ let fixture: Fixture;
 beforeEach(async () => {
   dir = temporaryFolder();
   cluster = await consoleCluster();
-  fixture = await loggedIn(cluster, 'alice');
+  fixture = await loggedIn(cluster, 'auditor');
 });
 afterEach(async () => {
   await cluster.close();
@@ -78,7 +78,7 @@ describe('new keys', () => {
     const key = await made(`${AES} --label kek --attributes wrap=true unwrap=true extractable=false id=0x0a0b`);
     expect(key['key-reference']).toMatch(/^0x[0-9a-f]{16}$/);
     expect(key['key-info']).toEqual({
-      'key-owners': [{ username: 'alice', 'key-coverage': 'full' }],
+      'key-owners': [{ username: 'auditor', 'key-coverage': 'full' }],
       'shared-users': [],
       'key-quorum-values': { 'manage-key-quorum-value': 0, 'use-key-quorum-value': 0 },
       'cluster-coverage': 'full',
@@ -115,9 +115,9 @@ describe('new keys', () => {
   });
 
   test('a key can be shared when it is generated', async () => {
-    const key = await made(`${AES} --label kek --share-crypto-users bob`);
-    expect(key['key-info']['shared-users']).toEqual([{ username: 'bob', 'key-coverage': 'full' }]);
-    expect((await keysIn(await loggedIn(cluster, 'bob')))[0]?.['key-reference']).toBe(key['key-reference']);
+    const key = await made(`${AES} --label kek --share-crypto-users custodian`);
+    expect(key['key-info']['shared-users']).toEqual([{ username: 'custodian', 'key-coverage': 'full' }]);
+    expect((await keysIn(await loggedIn(cluster, 'custodian')))[0]?.['key-reference']).toBe(key['key-reference']);
   });
 
   test.each([
@@ -138,8 +138,8 @@ describe('new keys', () => {
     ['key generate-symmetric aes --label a --key-length-bytes 17'],
     [`${AES} --label a --attributes local=false`],
     [`${AES} --label a --attributes trusted=true`],
-    [`${AES} --label a --share-crypto-users carol`],
-    [`${AES} --label a --share-crypto-users alice`],
+    [`${AES} --label a --share-crypto-users deputy`],
+    [`${AES} --label a --share-crypto-users auditor`],
     [
       'key generate-asymmetric-pair rsa --public-label a --private-label b --modulus-size-bits 1024 --public-exponent 65537',
     ],
@@ -203,7 +203,7 @@ describe('wrapping', () => {
 
   test('a key moves to another cluster under a public key from there', async () => {
     const other = await consoleCluster();
-    const there = await loggedIn(other, 'alice');
+    const there = await loggedIn(other, 'auditor');
     await data(
       'key generate-asymmetric-pair rsa --public-label pub --private-label priv --modulus-size-bits 2048 --public-exponent 65537 ' +
         '--private-attributes unwrap=true extractable=false',
@@ -327,8 +327,8 @@ describe('public keys in files', () => {
 });
 
 test('only its owner can delete a key', async () => {
-  await made(`${AES} --label kek --share-crypto-users bob`);
-  await refusal('key delete --filter attr.label=kek', await loggedIn(cluster, 'bob'));
+  await made(`${AES} --label kek --share-crypto-users custodian`);
+  await refusal('key delete --filter attr.label=kek', await loggedIn(cluster, 'custodian'));
   expect(await data('key delete --filter attr.label=kek')).toEqual({ message: 'Key deleted successfully' });
   expect(await refusal('key delete --filter attr.label=kek')).toBe('no key matches the filter');
   await made(`${AES} --label twin`);
@@ -338,7 +338,7 @@ test('only its owner can delete a key', async () => {
 });
 
 describe('a key that needs approvals', () => {
-  const people = ['alice', 'bob'] as const;
+  const people = ['auditor', 'custodian'] as const;
 
   /** With the openssl program, as a person would. */
   function openssl(...args: string[]): Buffer {
@@ -369,7 +369,7 @@ describe('a key that needs approvals', () => {
     }
   }
 
-  const GUARD = '--share-crypto-users bob --manage-key-quorum-value 2 --use-key-quorum-value 2';
+  const GUARD = '--share-crypto-users custodian --manage-key-quorum-value 2 --use-key-quorum-value 2';
   let tokens = 0;
 
   async function approved(...names: readonly string[]): Promise<string> {
@@ -404,13 +404,13 @@ describe('a key that needs approvals', () => {
     expect(await data(`${change} --approval ${await approved(...people)}`)).toEqual({
       message: 'Attribute set successfully',
     });
-    const unshare = 'key unshare --filter attr.label=guarded --username bob --role crypto-user';
-    expect(await refusal(`${unshare} --approval ${await approved('alice')}`)).toBe(
+    const unshare = 'key unshare --filter attr.label=guarded --username custodian --role crypto-user';
+    expect(await refusal(`${unshare} --approval ${await approved('auditor')}`)).toBe(
       'Too few quorum approvals: currently 1 approvals, but 2 approvals required',
     );
     const listed = await data<{ tokens: unknown[] }>('quorum token-sign list');
     expect(listed.tokens).toEqual([
-      expect.objectContaining({ username: 'alice', service: 'key-management', 'number-of-approvals': { value: 1 } }),
+      expect.objectContaining({ username: 'auditor', service: 'key-management', 'number-of-approvals': { value: 1 } }),
     ]);
     expect(await data(`${unshare} --approval ${await approved(...people)}`)).toEqual({
       message: 'Key unshared successfully',
@@ -421,7 +421,7 @@ describe('a key that needs approvals', () => {
     await register();
     await made(`${AES} --label guarded ${GUARD} --attributes wrap=true`);
     const change = 'key set-attribute --filter attr.label=guarded --name unwrap --value true';
-    const forged = await approved('alice', 'alice');
+    const forged = await approved('auditor', 'auditor');
     await refusal(`${change} --approval ${forged}`);
     const altered = await approved(...people);
     const token = JSON.parse(readFileSync(altered, 'utf8')) as { approval_data: string };
@@ -433,7 +433,7 @@ describe('a key that needs approvals', () => {
   });
 
   test('cannot be created with impossible quorum values', async () => {
-    const guarded = (manage: number, use: number, users = '--share-crypto-users bob') =>
+    const guarded = (manage: number, use: number, users = '--share-crypto-users custodian') =>
       `${AES} --label guarded ${users} --manage-key-quorum-value ${manage} --use-key-quorum-value ${use}`;
     const both = 'The manage key and use key quorum values must be set to a value greater than 1';
     expect(await refusal(guarded(2, 0))).toBe(both);

@@ -29,28 +29,30 @@ test('a wrong password is refused, and nobody is logged in', async () => {
   expect(json(await fixture.type('login --username admin --role admin', 'wrong-password'))).toMatchObject({
     error_code: 1,
   });
-  expect(json(await fixture.type('user delete --username bob --role crypto-user'))).toMatchObject({ error_code: 1 });
-  expect(cluster.nodes[0]?.users().map(({ name }) => name)).toContain('bob');
+  expect(json(await fixture.type('user delete --username custodian --role crypto-user'))).toMatchObject({
+    error_code: 1,
+  });
+  expect(cluster.nodes[0]?.users().map(({ name }) => name)).toContain('custodian');
 });
 
 test('a new user gets the password that was typed twice', async () => {
   await logIn();
-  const made = await fixture.type('user create --username carol --role crypto-user', 'password-c', 'password-c');
-  expect(json(made)).toEqual({ error_code: 0, data: { username: 'carol', role: 'crypto-user' } });
-  expect(cluster.nodes.map((node) => node.users().some(({ name }) => name === 'carol'))).toEqual([true, true]);
+  const made = await fixture.type('user create --username deputy --role crypto-user', 'password-c', 'password-c');
+  expect(json(made)).toEqual({ error_code: 0, data: { username: 'deputy', role: 'crypto-user' } });
+  expect(cluster.nodes.map((node) => node.users().some(({ name }) => name === 'deputy'))).toEqual([true, true]);
 });
 
 test('two different passwords create no user', async () => {
   await logIn();
-  await fixture.type('user create --username carol --role crypto-user', 'password-c', 'password-d');
+  await fixture.type('user create --username deputy --role crypto-user', 'password-c', 'password-d');
   expect(fixture.end()).toBe('misused');
-  expect(cluster.nodes[0]?.users().some(({ name }) => name === 'carol')).toBe(false);
+  expect(cluster.nodes[0]?.users().some(({ name }) => name === 'deputy')).toBe(false);
 });
 
 test('a missing quorum is reported with the message of the real tool', async () => {
   await logIn();
   await fixture.type('quorum token-sign set-quorum-value --service user --value 2');
-  const refused = await fixture.type('user create --username carol --role crypto-user --password password-c');
+  const refused = await fixture.type('user create --username deputy --role crypto-user --password password-c');
   expect(json(refused)).toEqual({ error_code: 1, data: 'Quorum approval is required for this operation' });
 });
 
@@ -61,7 +63,7 @@ test('help lists the commands that begin with the given words', async () => {
 
 test('a mistyped command does not ask for a password', async () => {
   await logIn();
-  const shown = await fixture.type('user create --usrname carol --role crypto-user', 'password-c', 'password-c');
+  const shown = await fixture.type('user create --usrname deputy --role crypto-user', 'password-c', 'password-c');
   expect(shown).toContain('this command has no --usrname; it takes --username, --role, --approval');
   expect(shown).not.toContain('Enter password');
   expect(await fixture.type('user create')).toContain('--username needs one value');
@@ -69,9 +71,9 @@ test('a mistyped command does not ask for a password', async () => {
 
 test('an unknown flag prevents a deletion', async () => {
   await logIn();
-  await fixture.type('user delete --username bob --role crypto-user --forse');
+  await fixture.type('user delete --username custodian --role crypto-user --forse');
   expect(fixture.end()).toBe('misused');
-  expect(cluster.nodes[0]?.users().map(({ name }) => name)).toContain('bob');
+  expect(cluster.nodes[0]?.users().map(({ name }) => name)).toContain('custodian');
 });
 
 test.each([

@@ -30,7 +30,7 @@ beforeEach(async () => {
   cluster = await consoleCluster(3);
   fixture = aFixture(openCloudhsmMgmtUtil, cluster);
   kmu = aFixture(openKeyMgmtUtil, cluster);
-  await kmu.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+  await kmu.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
 });
 afterEach(async () => {
   await fixture.console.close();
@@ -42,7 +42,7 @@ afterEach(async () => {
 const file = (name: string): string => join(dir, name);
 const read = (name: string): string => readFileSync(file(name), 'utf8');
 const asOfficer = (): Promise<string> => fixture.type(`loginHSM CO officer ${PASSWORDS.officer}`);
-const asAlice = (): Promise<string> => fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+const asAuditor = (): Promise<string> => fixture.type(`loginHSM CU auditor ${PASSWORDS.user}`);
 const aKey = async (label = 'key'): Promise<number> =>
   Number(keyHandleIn(await kmu.type(`genSymKey -t 31 -s 32 -l ${label}`)));
 
@@ -55,7 +55,7 @@ function node(server: number): HsmNode {
 describe('output files', () => {
   test('get the output instead of the terminal, and replace an old file', async () => {
     const key = await aKey();
-    await asAlice();
+    await asAuditor();
     for (const command of [`getAttribute ${key} 354`, `getKeyInfo -k ${key}`, `getKeyInfo ${key}`]) {
       writeFileSync(file('out'), 'old');
       const shown = await fixture.type(command);
@@ -73,7 +73,7 @@ describe('output files', () => {
 
   test('are reported if they cannot be written', async () => {
     const key = await aKey();
-    await asAlice();
+    await asAuditor();
     expect(await fixture.type(`getAttribute ${key} 354 ${file('no/where')}`)).toContain('ENOENT');
     expect(fixture.end()).toBe('misused');
     expect(await fixture.type('getKeyInfo 1 2 3')).toContain('getKeyInfo [-k] <key handle>');
@@ -84,7 +84,7 @@ describe('output files', () => {
 describe('attributes', () => {
   test('number 512 shows all attributes of a key', async () => {
     const key = await aKey('all');
-    await asAlice();
+    await asAuditor();
     const shown = await fixture.type(`getAttribute ${key} 512`);
     expect(shown).toContain('OBJ_ATTR_LABEL\nall\n');
     expect(shown).toContain('OBJ_ATTR_EXTRACTABLE\n0x00000001\n');
@@ -96,7 +96,7 @@ describe('attributes', () => {
   test('every key that a wrapping key unwraps gets its unwrap template', async () => {
     const kek = await aKey('kek');
     const payload = await aKey('payload');
-    await asAlice();
+    await asAuditor();
     expect(await fixture.type(`setAttribute ${kek} 1073742354 260=0,354=0`, 'y')).toContain(
       'setAttribute success on server 2',
     );
@@ -114,7 +114,7 @@ describe('attributes', () => {
   test('a wrap template prevents wrapping of keys that do not match it', async () => {
     const kek = await aKey('kek');
     const payload = await aKey('payload');
-    await asAlice();
+    await asAuditor();
     await fixture.type(`setAttribute ${kek} 1073742353 268=1`, 'y');
     expect(await kmu.type(`wrapKey -k ${payload} -w ${kek} -out ${file('w')} -m 6 -noheader`)).not.toContain(
       'Key Wrapped',
@@ -124,7 +124,7 @@ describe('attributes', () => {
 
   test.each(['x', '260', '260=2', '260=1=1', '3=1', '9999=1'])('the template %s is refused', async (value) => {
     const kek = await aKey();
-    await asAlice();
+    await asAuditor();
     await fixture.type(`setAttribute ${kek} 1073742354 ${value}`, 'y');
     expect(fixture.end()).toBe('misused');
     expect(await fixture.type(`getAttribute ${kek} 1073742354`)).toContain('getAttribute failed');
@@ -146,24 +146,24 @@ describe('syncKey', () => {
 
   test('copies a key and its shares to an HSM that does not have it', async () => {
     const key = await anOrphan();
-    node(0).login('CU', 'alice', PASSWORDS.user).share(key, 5, true);
+    node(0).login('CU', 'auditor', PASSWORDS.user).share(key, 5, true);
     expect(cluster.syncCheck().map(({ what }) => what)).toContain('keys');
     await asOfficer();
     await fixture.type('server 0');
     expect(await fixture.type(`syncKey ${key} 1`)).toBe('syncKey success\n');
     expect(await fixture.type(`syncKey ${key} 2`)).toBe('syncKey success\n');
     expect(cluster.syncCheck()).toEqual([]);
-    expect(node(2).login('CU', 'bob', PASSWORDS.user).keyInfo(key).sharedWith).toEqual([5]);
+    expect(node(2).login('CU', 'custodian', PASSWORDS.user).keyInfo(key).sharedWith).toEqual([5]);
   });
 
   test('copies only keys of the logged-in crypto user, and refuses keys that exist', async () => {
     const key = await anOrphan();
-    await fixture.type(`loginHSM CU bob ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM CU custodian ${PASSWORDS.user}`);
     await fixture.type('server 0');
     expect(await fixture.type(`syncKey ${key} 1`)).toContain('belongs to another user');
     await fixture.type('exit');
     await fixture.type('logoutHSM');
-    await asAlice();
+    await asAuditor();
     expect(await fixture.type(`syncKey ${key} 1`)).toContain('Enter server mode first');
     await fixture.type('server 0');
     expect(await fixture.type(`syncKey ${key} 9`)).toContain('There is no server 9');
@@ -175,8 +175,8 @@ describe('syncKey', () => {
 
   test('needs a user with the same password on both HSMs', async () => {
     const key = await anOrphan();
-    node(1).login('CO', 'officer', PASSWORDS.officer).changePassword('CU', 'alice', 'another-password');
-    await asAlice();
+    node(1).login('CO', 'officer', PASSWORDS.officer).changePassword('CU', 'auditor', 'another-password');
+    await asAuditor();
     await fixture.type('server 0');
     expect(await fixture.type(`syncKey ${key} 1`)).toContain('has another password');
   });
@@ -188,34 +188,34 @@ describe('syncUser', () => {
   test('copies a missing user or a missed password change to another HSM', async () => {
     await asOfficer();
     await fixture.type('server 0');
-    await fixture.type('createUser CU carol password-carol', 'y');
-    await fixture.type('changePswd CU bob password-bob-2', 'y');
+    await fixture.type('createUser CU deputy password-deputy', 'y');
+    await fixture.type('changePswd CU custodian password-custodian-2', 'y');
     expect(
       cluster
         .syncCheck()
         .map(({ what }) => what)
         .sort(),
     ).toEqual(['password', 'users']);
-    const carol = node(0)
+    const deputy = node(0)
       .users()
-      .find(({ name }) => name === 'carol')?.id;
-    const bob = node(0)
+      .find(({ name }) => name === 'deputy')?.id;
+    const custodian = node(0)
       .users()
-      .find(({ name }) => name === 'bob')?.id;
+      .find(({ name }) => name === 'custodian')?.id;
     const done = 'ExtractMaskedObject: 0x0 !\nInsertMaskedObject: 0x0 !\nsyncUser success\n';
     for (const server of [1, 2]) {
-      expect(await fixture.type(`syncUser ${carol} ${server}`)).toBe(done);
-      expect(await fixture.type(`syncUser ${bob} ${server}`)).toBe(done);
+      expect(await fixture.type(`syncUser ${deputy} ${server}`)).toBe(done);
+      expect(await fixture.type(`syncUser ${custodian} ${server}`)).toBe(done);
     }
     expect(cluster.syncCheck()).toEqual([]);
     expect([count(0), count(1), count(2)]).toEqual([6, 6, 6]);
-    node(2).login('CU', 'bob', 'password-bob-2').logout();
+    node(2).login('CU', 'custodian', 'password-custodian-2').logout();
   });
 
   test('is for officers, refuses unknown users, and changes no other user', async () => {
-    await asAlice();
+    await asAuditor();
     await fixture.type('server 0');
-    expect(await fixture.type('syncUser 5 1')).toContain('alice has the type CU');
+    expect(await fixture.type('syncUser 5 1')).toContain('auditor has the type CU');
     await fixture.type('logoutHSM');
     await fixture.type('exit');
     await asOfficer();

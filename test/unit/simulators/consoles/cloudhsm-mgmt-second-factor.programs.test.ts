@@ -44,7 +44,7 @@ const openssl = (...args: string[]): Buffer => execFileSync('openssl', args, { s
 const asOfficer = (): Promise<string> => fixture.type(`loginHSM CO officer ${PASSWORDS.officer}`);
 const users = (): string[] =>
   cluster.nodes
-    .map((node) => node.users().find(({ name }) => name === 'carol'))
+    .map((node) => node.users().find(({ name }) => name === 'deputy'))
     .map((user) => (user === undefined ? 'none' : user.hasSecondFactor ? 'second factor' : 'password'));
 
 /** As a person in another terminal does it, while the tool waits. */
@@ -78,9 +78,9 @@ async function type(line: string, signs: () => void, filename = ''): Promise<str
   }
 }
 
-const CREATE = 'createUser CO carol password-carol -2fa';
+const CREATE = 'createUser CO deputy password-deputy -2fa';
 
-async function carol(): Promise<void> {
+async function deputy(): Promise<void> {
   await asOfficer();
   await type(`${CREATE} ${file('auth')}`, () => sign(file('auth'), 'one'));
   await fixture.type('logoutHSM');
@@ -96,65 +96,65 @@ describe('an officer with a second factor', () => {
     });
     expect(asked).toMatchObject({ Version: '1.0', PublicKey: '', Data: [{ Signature: '' }, { Signature: '' }] });
     expect(new Set(asked?.Data.map(({ Digest }) => Digest)).size).toBe(2);
-    expect(shown).toContain('Creating User carol(CO) on 2 nodes\nAuthentication data written to: ');
+    expect(shown).toContain('Creating User deputy(CO) on 2 nodes\nAuthentication data written to: ');
     expect(shown).toContain(
       'Enter filename:\ncreateUser success on server 0(10.0.0.1)\ncreateUser success on server 1',
     );
     expect(users()).toEqual(['second factor', 'second factor']);
-    expect(await fixture.type('listUsers')).toMatch(/carol.*YES\n/);
+    expect(await fixture.type('listUsers')).toMatch(/deputy.*YES\n/);
     expect(cluster.syncCheck()).toEqual([]);
   });
 
   test('needs both the password and the signature to log in', async () => {
-    await carol();
-    expect(await fixture.type('loginHSM CO carol password-carol')).toContain('the second factor of');
-    expect(await type(`loginHSM CO carol wrong-password -2fa ${file('a')}`, () => sign(file('a'), 'one'))).toContain(
-      'the password of carol is wrong',
+    await deputy();
+    expect(await fixture.type('loginHSM CO deputy password-deputy')).toContain('the second factor of');
+    expect(await type(`loginHSM CO deputy wrong-password -2fa ${file('a')}`, () => sign(file('a'), 'one'))).toContain(
+      'the password of deputy is wrong',
     );
-    expect(await type(`loginHSM CO carol password-carol -2fa ${file('a')}`, () => sign(file('a'), 'two'))).toContain(
+    expect(await type(`loginHSM CO deputy password-deputy -2fa ${file('a')}`, () => sign(file('a'), 'two'))).toContain(
       'missing or wrong',
     );
-    const shown = await type(`loginHSM CO carol password-carol -2fa ${file('a')}`, () => sign(file('a'), 'one'));
+    const shown = await type(`loginHSM CO deputy password-deputy -2fa ${file('a')}`, () => sign(file('a'), 'one'));
     expect(shown).toContain('loginHSM success on server 0(10.0.0.1)\nloginHSM success on server 1(10.0.0.2)\n');
     expect(shown).not.toContain('corresponding public key');
   });
 
   test('cannot log in with an earlier signature', async () => {
-    await carol();
-    await type(`loginHSM CO carol password-carol -2fa ${file('a')}`, () => sign(file('a'), 'one'));
+    await deputy();
+    await type(`loginHSM CO deputy password-deputy -2fa ${file('a')}`, () => sign(file('a'), 'one'));
     await fixture.type('logoutHSM');
     writeFileSync(file('old'), readFileSync(file('a')));
-    const shown = await type(`loginHSM CO carol password-carol -2fa ${file('a')}`, () => undefined, file('old'));
+    const shown = await type(`loginHSM CO deputy password-deputy -2fa ${file('a')}`, () => undefined, file('old'));
     expect(shown).toContain('missing or wrong');
   });
 
   test('gets another key with a new password, and loses the second factor without -2fa', async () => {
-    await carol();
+    await deputy();
     await asOfficer();
-    const change = 'changePswd CO carol password-dora';
+    const change = 'changePswd CO deputy password-dora';
     await type(`${change} -2fa ${file('b')}`, () => sign(file('b'), 'two'));
     await fixture.type('logoutHSM');
     const login = (key: string) =>
-      type(`loginHSM CO carol password-dora -2fa ${file('c')}`, () => sign(file('c'), key));
+      type(`loginHSM CO deputy password-dora -2fa ${file('c')}`, () => sign(file('c'), key));
     expect(await login('one')).toContain('missing or wrong');
     expect(await login('two')).toContain('loginHSM success on server 1');
-    await fixture.type('changePswd CO carol password-erna', 'y');
+    await fixture.type('changePswd CO deputy password-erna', 'y');
     expect(users()).toEqual(['password', 'password']);
     expect(fixture.terminal.notes.at(-1)).toContain('no longer has a second factor');
   });
 
   test('cannot log in to cloudhsm-cli, which names the second factor', async () => {
-    await carol();
+    await deputy();
     const cli = aFixture(openCloudhsmCli, cluster);
-    expect(await cli.type('login --username carol --role admin', 'password-carol')).toContain('second factor');
+    expect(await cli.type('login --username deputy --role admin', 'password-deputy')).toContain('second factor');
     expect(JSON.parse(await cli.type('user list'))).toMatchObject({
       data: {
         users: expect.arrayContaining([
-          expect.objectContaining({ username: 'carol', mfa: [{ strategy: 'token-sign', status: 'enabled' }] }),
+          expect.objectContaining({ username: 'deputy', mfa: [{ strategy: 'token-sign', status: 'enabled' }] }),
         ]),
       },
     });
-    expect(await cli.type('login mfa-token-sign --username carol')).toContain('This console does not have');
+    expect(await cli.type('login mfa-token-sign --username deputy')).toContain('This console does not have');
   });
 });
 
@@ -189,10 +189,10 @@ describe('a second factor is refused', () => {
   });
 
   test.each([
-    ['createUser CU carol password-carol -2fa auth', 'are for users of type CO'],
-    ['createUser CO carol password-carol -3fa auth', '-2fa <file>'],
-    ['createUser CO carol password-carol -2fa', '-2fa <file>'],
-    ['changePswd CU alice password-alice -2fa auth', 'are for users of type CO'],
+    ['createUser CU deputy password-deputy -2fa auth', 'are for users of type CO'],
+    ['createUser CO deputy password-deputy -3fa auth', '-2fa <file>'],
+    ['createUser CO deputy password-deputy -2fa', '-2fa <file>'],
+    ['changePswd CU auditor password-auditor -2fa auth', 'are for users of type CO'],
   ])('by %s', async (line, words) => {
     await asOfficer();
     expect(await fixture.type(line)).toContain(words);

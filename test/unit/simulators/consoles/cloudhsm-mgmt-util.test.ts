@@ -68,9 +68,9 @@ describe('refused command lines', () => {
   });
 
   test('a user of the wrong type is refused before any question', async () => {
-    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM CU auditor ${PASSWORDS.user}`);
     for (const line of ['createUser CU x password-x', 'findAllKeys 4 0', 'setMValue 3 2', 'setAttribute 1 134 1']) {
-      expect(await fixture.type(line)).toContain('alice has the type CU');
+      expect(await fixture.type(line)).toContain('auditor has the type CU');
       expect(fixture.end()).toBe('misused');
     }
   });
@@ -86,21 +86,21 @@ describe('refused command lines', () => {
 describe('the warning', () => {
   test('is repeated after any answer except y and n, and n changes nothing', async () => {
     await asOfficer();
-    const shown = await fixture.type('createUser CU carol password-c', 'yes', 'n');
+    const shown = await fixture.type('createUser CU deputy password-c', 'yes', 'n');
     expect(shown).toContain("Invalid option, please type 'y' or 'n'");
-    expect(names(0)).not.toContain('carol');
+    expect(names(0)).not.toContain('deputy');
   });
 
   test('counts the end of the input as "no"', async () => {
     await asOfficer();
-    await fixture.type('createUser CU carol password-c');
-    expect(names(0)).not.toContain('carol');
+    await fixture.type('createUser CU deputy password-c');
+    expect(names(0)).not.toContain('deputy');
   });
 
   test('names another product in later editions', async () => {
     const later = aFixture(openCloudhsmMgmtUtil, cluster, '2023');
     await later.type(`loginHSM CO officer ${PASSWORDS.officer}`);
-    expect(await later.type('createUser CU carol password-c', 'n')).toContain(
+    expect(await later.type('createUser CU deputy password-c', 'n')).toContain(
       'cluster. AWS does NOT synchronize these changes automatically with the\n',
     );
     await later.console.close();
@@ -111,27 +111,27 @@ describe('a server that fails during a command', () => {
   test('Abort keeps the changes on earlier servers and lists them', async () => {
     await asOfficer();
     cluster.fail(2);
-    const shown = await fixture.type('createUser CU carol password-c', 'y', 'A');
+    const shown = await fixture.type('createUser CU deputy password-c', 'y', 'A');
     expect(shown).toContain('creating user on server 1(10.0.0.2) failed');
-    expect(names(0)).toContain('carol');
+    expect(names(0)).toContain('deputy');
     expect(fixture.terminal.notes).toEqual([
       'createUser was done on server 0(10.0.0.1), but not on server 1(10.0.0.2), server 2(10.0.0.3). The HSMs now differ, and the cluster does not correct this.',
     ]);
     cluster.restore(2);
-    expect(cluster.syncCheck().some(({ what, subject }) => what === 'users' && subject.includes('carol'))).toBe(true);
+    expect(cluster.syncCheck().some(({ what, subject }) => what === 'users' && subject.includes('deputy'))).toBe(true);
   });
 
   test('Ignore continues with the next server', async () => {
     await asOfficer();
     cluster.fail(2);
-    await fixture.type('createUser CU carol password-c', 'y', 'I');
-    expect(names(0)).toContain('carol');
-    expect(names(2)).toContain('carol');
+    await fixture.type('createUser CU deputy password-c', 'y', 'I');
+    expect(names(0)).toContain('deputy');
+    expect(names(2)).toContain('deputy');
   });
 
   test('Retry tries again, and an invalid answer repeats the question', async () => {
     await asOfficer();
-    const taken = await fixture.type('createUser CU alice password-c', 'y', 'what', 'R', 'R', 'A');
+    const taken = await fixture.type('createUser CU auditor password-c', 'y', 'what', 'R', 'R', 'A');
     expect(taken.match(/createUser failed: in keyferry's words/g)).toHaveLength(3);
     expect(taken.match(/Retry\/Ignore\/Abort/g)).toHaveLength(4);
     expect(fixture.terminal.notes).toEqual([]);
@@ -139,12 +139,12 @@ describe('a server that fails during a command', () => {
 
   test('rollBack of deleteUser stops, and says that the deleted user cannot be restored', async () => {
     await asOfficer();
-    await fixture.type('createUser CU carol password-c', 'y');
+    await fixture.type('createUser CU deputy password-c', 'y');
     cluster.fail(3);
-    const shown = await fixture.type('deleteUser CU carol', 'B');
+    const shown = await fixture.type('deleteUser CU deputy', 'B');
     expect(shown).toContain('deleteUser success on server 0(10.0.0.1)');
     expect(shown).toContain('Retry/rollBack/Ignore?(R/B/I):B');
-    expect(names(0)).not.toContain('carol');
+    expect(names(0)).not.toContain('deputy');
     expect(fixture.terminal.notes.join(' ')).toContain('cannot be restored');
   });
 });
@@ -152,7 +152,7 @@ describe('a server that fails during a command', () => {
 describe('keys', () => {
   async function key(): Promise<string> {
     const keys = aFixture(openKeyMgmtUtil, cluster);
-    await keys.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+    await keys.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
     const handle = keyHandleIn(await keys.type('genSymKey -t 31 -s 32 -l key'));
     await keys.console.close();
     return handle;
@@ -160,7 +160,7 @@ describe('keys', () => {
 
   test('can be shared, shown and unshared', async () => {
     const handle = await key();
-    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM CU auditor ${PASSWORDS.user}`);
     await fixture.type(`shareKey ${handle} 5 1`, 'y');
     expect(await fixture.type(`getKeyInfo -k ${handle}`)).toMatch(
       /Token\/Flash Key,[\s\S]*Owned by user 4[\s\S]*following 1 user\(s\):\n\n\t\t 5\n/,
@@ -171,7 +171,7 @@ describe('keys', () => {
 
   test('are listed with (o) and (s) in later editions, and with one hash for all', async () => {
     const handle = await key();
-    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM CU auditor ${PASSWORDS.user}`);
     await fixture.type(`shareKey ${handle} 5 1`, 'y');
     const later = aFixture(openCloudhsmMgmtUtil, cluster, '2023');
     await later.type(`loginHSM CO officer ${PASSWORDS.officer}`);
@@ -185,7 +185,7 @@ describe('keys', () => {
 
   test('of other users cannot be changed, and each server reports this', async () => {
     const handle = await key();
-    await fixture.type(`loginHSM CU bob ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM CU custodian ${PASSWORDS.user}`);
     const shown = await fixture.type(`setAttribute ${handle} 262 0`, 'y', 'I', 'I', 'I');
     expect(shown.match(/setAttribute failed:/g)).toHaveLength(3);
     expect(cluster.syncCheck()).toEqual([]);
@@ -193,7 +193,7 @@ describe('keys', () => {
 
   test('keep their fixed attributes, such as EXTRACTABLE', async () => {
     const handle = await key();
-    await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM CU auditor ${PASSWORDS.user}`);
     expect(await fixture.type(`setAttribute ${handle} 354 0`)).toContain('cannot be changed');
     expect(await fixture.type(`setAttribute ${handle} 262 2`)).toContain('must be 0 or 1');
   });
@@ -203,8 +203,8 @@ describe('passwords', () => {
   test.each([
     ['loginHSM CO officer secret-word', 'loginHSM CO officer ********'],
     ['login CO officer secret-word', 'login CO officer ********'],
-    ['createUser CU carol "secret word"', 'createUser CU carol ********'],
-    ['changePswd CU carol secret-word', 'changePswd CU carol ********'],
+    ['createUser CU deputy "secret word"', 'createUser CU deputy ********'],
+    ['changePswd CU deputy secret-word', 'changePswd CU deputy ********'],
     ['loginHMS CO officer secret-word', 'loginHMS CO officer ********'],
     ['loginHSM CO officer "secret', 'loginHSM ********'],
     ['loginHSM CO officer -hpswd', 'loginHSM CO officer -hpswd'],
@@ -214,15 +214,15 @@ describe('passwords', () => {
   });
 
   test('can be changed by an officer, which also unlocks the user', async () => {
-    for (let attempt = 0; attempt < 6; attempt += 1) await fixture.type('loginHSM CU alice wrong-password');
-    expect(await fixture.type('listUsers')).toMatch(/alice +NO +6 +NO/);
-    expect(await fixture.type(`loginHSM CU alice ${PASSWORDS.user}`)).toContain('loginHSM failed');
+    for (let attempt = 0; attempt < 6; attempt += 1) await fixture.type('loginHSM CU auditor wrong-password');
+    expect(await fixture.type('listUsers')).toMatch(/auditor +NO +6 +NO/);
+    expect(await fixture.type(`loginHSM CU auditor ${PASSWORDS.user}`)).toContain('loginHSM failed');
     await asOfficer();
-    expect(await fixture.type('changePswd CU alice password-new', 'y')).toContain(
-      'Changing password for alice(CU) on 3 nodes',
+    expect(await fixture.type('changePswd CU auditor password-new', 'y')).toContain(
+      'Changing password for auditor(CU) on 3 nodes',
     );
     await fixture.type('logoutHSM');
-    expect(await fixture.type('loginHSM CU alice -hpswd', 'password-new')).toContain(
+    expect(await fixture.type('loginHSM CU auditor -hpswd', 'password-new')).toContain(
       'loginHSM success on server 2(10.0.0.3)',
     );
   });
@@ -263,7 +263,7 @@ describe('quorum', () => {
       'approveToken failed:',
     );
     expect(await fixture.type('listTokens')).toContain('Current num of approvals : 0');
-    expect(await fixture.type('createUser CU carol password-c', 'y', 'A')).toContain('RET_MXN_AUTH_FAILED');
+    expect(await fixture.type('createUser CU deputy password-c', 'y', 'A')).toContain('RET_MXN_AUTH_FAILED');
   });
 });
 

@@ -32,13 +32,13 @@ beforeAll(async () => {
     ],
     users: [
       { type: 'PCO', name: 'admin', password: PASSWORDS.officer },
-      { type: 'CU', name: 'alice', password: PASSWORDS.user },
+      { type: 'CU', name: 'auditor', password: PASSWORDS.user },
     ],
   });
   await cluster.attestationRoot();
   identity = storedIdentity(file('state')) ?? (await identityOf());
   fixture = aFixture(openKeyMgmtUtil, cluster);
-  await fixture.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+  await fixture.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
 });
 
 beforeEach(() => {

@@ -89,11 +89,11 @@ describe('EC public keys', () => {
 });
 
 describe('-m_value', () => {
-  const BOB = 5;
+  const CUSTODIAN = 5;
 
   test('creates a shared key that shows how many users must approve', async () => {
     const fixture = await aKmuFixture();
-    const key = await fixture.makeAes(`-u ${BOB} -m_value 2`);
+    const key = await fixture.makeAes(`-u ${CUSTODIAN} -m_value 2`);
     const info = await fixture.type(`getKeyInfo -k ${key}`);
     expect(info).toMatch(/Owned by user 4[\s\S]*following 1 user\(s\):[\s\S]*5/);
     expect(info).toContain('2 Users need to approve to use/manage this key');
@@ -103,7 +103,7 @@ describe('-m_value', () => {
 
   test('prevents every use of the key without approvals, and says why', async () => {
     const fixture = await aKmuFixture();
-    const guarded = await fixture.makeAes(`-u ${BOB} -m_value 2`);
+    const guarded = await fixture.makeAes(`-u ${CUSTODIAN} -m_value 2`);
     const other = await fixture.makeAes();
     writeFileSync(fixture.file('plain'), Buffer.alloc(32, 1));
     for (const line of [
@@ -117,8 +117,8 @@ describe('-m_value', () => {
     }
     expect(() => readFileSync(fixture.file('out'))).toThrow();
     expect(await fixture.count('')).toBe(2);
-    const bob = await fixture.as('bob');
-    expect(await bob.type(`aesWrapUnwrap -m 1 -f ${fixture.file('plain')} -w ${guarded}`)).toContain(
+    const custodian = await fixture.as('custodian');
+    expect(await custodian.type(`aesWrapUnwrap -m 1 -f ${fixture.file('plain')} -w ${guarded}`)).toContain(
       'needs 2 approvals',
     );
     expect(await fixture.type(`deleteKey -k ${guarded}`)).toContain('Cfm3DeleteKey returned: 0x00');
@@ -126,7 +126,7 @@ describe('-m_value', () => {
 
   test('affects only the private key of a pair', async () => {
     const fixture = await aKmuFixture();
-    const { publicKey, privateKey } = pairIn(await fixture.type(`genECCKeyPair -i 2 -l p -u ${BOB} -m_value 2`));
+    const { publicKey, privateKey } = pairIn(await fixture.type(`genECCKeyPair -i 2 -l p -u ${CUSTODIAN} -m_value 2`));
     expect(await fixture.type(`getKeyInfo -k ${publicKey}`)).not.toContain('need to approve');
     expect(await fixture.type(`getKeyInfo -k ${privateKey}`)).toContain('2 Users need to approve');
   });
@@ -135,13 +135,13 @@ describe('-m_value', () => {
     const fixture = await aKmuFixture();
     const [wrapping, key] = [await fixture.makeAes(), await fixture.makeAes()];
     await fixture.type(`wrapKey -k ${key} -w ${wrapping} -out ${fixture.file('w')}`);
-    const shown = await fixture.type(`unWrapKey -f ${fixture.file('w')} -w ${wrapping} -u ${BOB} -m_value 2`);
+    const shown = await fixture.type(`unWrapKey -f ${fixture.file('w')} -w ${wrapping} -u ${CUSTODIAN} -m_value 2`);
     expect(await fixture.type(`getKeyInfo -k ${keyHandleIn(shown)}`)).toContain('2 Users need to approve');
   });
 
   test('refuses 1, and creates no key', async () => {
     const fixture = await aKmuFixture();
-    expect(await fixture.type(`genSymKey -t 31 -s 32 -l k -u ${BOB} -m_value 1`)).toContain('greater than 1');
+    expect(await fixture.type(`genSymKey -t 31 -s 32 -l k -u ${CUSTODIAN} -m_value 1`)).toContain('greater than 1');
     expect(await fixture.count('')).toBe(0);
   });
 });

@@ -29,10 +29,10 @@ test('a key that cannot be exported can be written as a masked object and insert
 test('keys of other users, session keys and unknown handles are refused, and no file is written', async () => {
   const fixture = await aKmuFixture();
   const key = await fixture.makeAes('-u 5');
-  const bob = await fixture.as('bob');
+  const custodian = await fixture.as('custodian');
   const extract = (from: typeof fixture, handle: string): Promise<string> =>
     from.type(`extractMaskedObject -o ${handle} -out ${fixture.file('masked')}`);
-  expect(await extract(bob, key)).toContain('Cfm3ExtractMaskedObject returned: 0xc6');
+  expect(await extract(custodian, key)).toContain('Cfm3ExtractMaskedObject returned: 0xc6');
   expect(await extract(fixture, '4711')).toContain('Cfm3ExtractMaskedObject returned: 0xa8');
   expect(await extract(fixture, await fixture.makeAes('-sess'))).toContain('a session key cannot leave its HSM');
   expect(() => statSync(fixture.file('masked'))).toThrow();
@@ -67,7 +67,8 @@ test('a note names users of a shared key who no longer exist', async () => {
   const fixture = await aKmuFixture();
   const key = await fixture.makeAes('-u 5');
   await fixture.type(`extractMaskedObject -o ${key} -out ${fixture.file('masked')}`);
-  for (const node of fixture.cluster.nodes) node.login('CO', 'officer', 'officer-password').deleteUser('CU', 'bob');
+  for (const node of fixture.cluster.nodes)
+    node.login('CO', 'officer', 'officer-password').deleteUser('CU', 'custodian');
   await fixture.type(`insertMaskedObject -f ${fixture.file('masked')}`);
-  expect(fixture.terminal.notes.at(-1)).toContain('was also shared with bob');
+  expect(fixture.terminal.notes.at(-1)).toContain('was also shared with custodian');
 });

@@ -113,9 +113,9 @@ describe('importPrivateKey and exportPrivateKey', () => {
   test('refuse to export a key that another user has shared', async () => {
     const fixture = await aKmuFixture();
     const key = keyHandleIn(await importedInto(fixture, pkcs8(EC), '-u 5'));
-    const bob = await fixture.as('bob');
-    const wrapping = await bob.makeAes();
-    expect(await bob.type(`exportPrivateKey -k ${key} -w ${wrapping} -out ${fixture.file('stolen')}`)).toContain(
+    const custodian = await fixture.as('custodian');
+    const wrapping = await custodian.makeAes();
+    expect(await custodian.type(`exportPrivateKey -k ${key} -w ${wrapping} -out ${fixture.file('stolen')}`)).toContain(
       'Cfm3WrapKey was refused',
     );
     expect(() => statSync(fixture.file('stolen'))).toThrow();
@@ -157,7 +157,7 @@ describe('getCaviumPrivKey and IsValidKeyHandlefile', () => {
     expect(fixture.terminal.notes.at(-1)).toContain('The key exists.');
     await fixture.type(`deleteKey -k ${privateKey}`);
     await fixture.type(`IsValidKeyHandlefile -f ${fixture.file('fake.pem')}`);
-    expect(fixture.terminal.notes.at(-1)).toContain(`alice can see no key ${privateKey}`);
+    expect(fixture.terminal.notes.at(-1)).toContain(`auditor can see no key ${privateKey}`);
     const elsewhere = await aKmuFixture();
     await elsewhere.type(`IsValidKeyHandlefile -f ${fixture.file('fake.pem')}`);
     expect(elsewhere.terminal.notes.at(-1)).toContain('another cluster');

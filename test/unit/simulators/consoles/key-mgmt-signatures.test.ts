@@ -74,7 +74,7 @@ describe('sign and verify', () => {
     expect(await sign('4711', 17)).toContain('0xa8');
     expect(await sign(privateKey, 6)).toContain('-m 6 is not supported');
     const management = aFixture(openCloudhsmMgmtUtil, fixture.cluster);
-    await management.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await management.type(`loginHSM CU auditor ${PASSWORDS.user}`);
     await management.type(`setAttribute ${privateKey} 264 0`, 'y');
     await management.type(`setAttribute ${publicKey} 266 0`, 'y');
     expect(await sign(privateKey, 17)).toContain('Cfm3Sign was refused');

@@ -24,7 +24,7 @@ beforeEach(async () => {
   folder = temporaryFolder();
   cluster = await consoleCluster();
   fixture = aFixture(openKeyMgmtUtil, cluster);
-  await fixture.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+  await fixture.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
 });
 
 afterEach(async () => {
@@ -54,7 +54,7 @@ describe('logging in', () => {
 
   test('a wrong password is reported without a number, because the number is not known', async () => {
     await fixture.type('logoutHSM');
-    const shown = await fixture.type('loginHSM -u CU -s alice -p wrong-password');
+    const shown = await fixture.type('loginHSM -u CU -s auditor -p wrong-password');
     expect(shown).toContain("In keyferry's words");
     expect(shown).not.toMatch(/returned: 0x/);
     expect(await fixture.type('findKey')).toContain('Log in first');
@@ -63,7 +63,7 @@ describe('logging in', () => {
 
   test('a password can be typed without echo', async () => {
     await fixture.type('logoutHSM');
-    const shown = await fixture.type('loginHSM -u CU -s alice -hpswd', PASSWORDS.user);
+    const shown = await fixture.type('loginHSM -u CU -s auditor -hpswd', PASSWORDS.user);
     expect(shown).toContain('Enter password:\n');
     expect(shown).toContain('Cfm3LoginHSM returned: 0x00');
     expect(shown).not.toContain(PASSWORDS.user);
@@ -71,17 +71,17 @@ describe('logging in', () => {
 
   test('singlecmd logs in, runs one command and ends the tool', async () => {
     await fixture.type('logoutHSM');
-    const shown = await fixture.type(`singlecmd loginHSM -u CU -s bob -p ${PASSWORDS.user} listUsers`);
+    const shown = await fixture.type(`singlecmd loginHSM -u CU -s custodian -p ${PASSWORDS.user} listUsers`);
     expect(shown).toContain('Number Of Users found 5');
     expect(fixture.end()).toBe('over');
-    await fixture.type('singlecmd loginHSM -u CU -s bob');
+    await fixture.type('singlecmd loginHSM -u CU -s custodian');
     expect(fixture.end()).toBe('misused');
   });
 });
 
 test.each([
-  ['loginHSM -u CU -s alice -p secret-word', 'loginHSM -u CU -s alice -p ********'],
-  ['logniHSM -u CU -s alice -p secret-word', 'logniHSM -u CU -s alice -p ********'],
+  ['loginHSM -u CU -s auditor -p secret-word', 'loginHSM -u CU -s auditor -p ********'],
+  ['logniHSM -u CU -s auditor -p secret-word', 'logniHSM -u CU -s auditor -p ********'],
   ['singlecmd loginHSM -p "secret word" -u CU -s a findKey', 'singlecmd loginHSM -p ******** -u CU -s a findKey'],
   ['findKey -l p', 'findKey -l p'],
 ])('%s is kept as %s', (line, kept) => {
@@ -133,7 +133,7 @@ describe('refused command lines', () => {
 
   test('later editions need -m', async () => {
     const newer = aFixture(openKeyMgmtUtil, cluster, '2023');
-    await newer.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+    await newer.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
     expect(await newer.type(`wrapKey -k 1 -w 2 -out ${file('f')}`)).toContain('-m is missing.');
     await newer.console.close();
   });
@@ -239,16 +239,18 @@ describe('owners and users of a key', () => {
   test('a user of a shared key can see it, but not delete or export it', async () => {
     const key = await makeAes('-u 5');
     expect(await fixture.type(`getKeyInfo -k ${key}`)).toMatch(/Owned by user 4[\s\S]*following 1 user\(s\):[\s\S]*5/);
-    const bob = aFixture(openKeyMgmtUtil, cluster, '2018');
-    await bob.type(`loginHSM -u CU -s bob -p ${PASSWORDS.user}`);
-    const own = keyHandleIn(await bob.type('genSymKey -t 31 -s 32 -l own'));
-    expect(await bob.type(`deleteKey -k ${key}`)).toContain(
+    const custodian = aFixture(openKeyMgmtUtil, cluster, '2018');
+    await custodian.type(`loginHSM -u CU -s custodian -p ${PASSWORDS.user}`);
+    const own = keyHandleIn(await custodian.type('genSymKey -t 31 -s 32 -l own'));
+    expect(await custodian.type(`deleteKey -k ${key}`)).toContain(
       'Cfm3DeleteKey returned: 0xc6 : HSM Error: Key Access is denied',
     );
-    expect(await bob.type(`wrapKey -k ${key} -w ${own} -out ${file('stolen')}`)).toContain('Cfm2WrapKey was refused');
+    expect(await custodian.type(`wrapKey -k ${key} -w ${own} -out ${file('stolen')}`)).toContain(
+      'Cfm2WrapKey was refused',
+    );
     expect(() => statSync(file('stolen'))).toThrow();
-    expect(await bob.type(`wrapKey -k ${own} -w ${key} -out ${file('own')}`)).toContain('Key Wrapped.');
-    await bob.console.close();
+    expect(await custodian.type(`wrapKey -k ${own} -w ${key} -out ${file('own')}`)).toContain('Key Wrapped.');
+    await custodian.console.close();
   });
 
   test('an unknown handle is reported as 0xa8 on every node', async () => {
@@ -275,7 +277,7 @@ describe('owners and users of a key', () => {
   test('a session key ends with the login', async () => {
     const key = await makeAes('-sess');
     await fixture.type('logoutHSM');
-    await fixture.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+    await fixture.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
     expect(await fixture.type(`findSingleKey -k ${key}`)).toContain('0xa8');
   });
 });
@@ -305,7 +307,7 @@ describe('attributes', () => {
   ] as const)('are written to a file in the form that the documents of %s show', async (edition, one, all) => {
     const key = await makeAes();
     const other = aFixture(openKeyMgmtUtil, cluster, edition);
-    await other.type(`loginHSM -u CU -s alice -p ${PASSWORDS.user}`);
+    await other.type(`loginHSM -u CU -s auditor -p ${PASSWORDS.user}`);
     expect(await other.type(`getAttribute -o ${key} -a 262 -out ${file('one')}`)).toContain(one);
     expect(readFileSync(file('one'), 'utf8')).toBe('OBJ_ATTR_WRAP\n0x00000001\n');
     expect(await other.type(`getAttribute -o ${key} -a 512 -out ${file('all')}`)).toContain(all);
@@ -358,7 +360,7 @@ describe('attributes', () => {
   test('an attribute that cloudhsm_mgmt_util changed on one node is different only there', async () => {
     const key = await makeAes();
     const management = aFixture(openCloudhsmMgmtUtil, cluster);
-    await management.type(`loginHSM CU alice ${PASSWORDS.user}`);
+    await management.type(`loginHSM CU auditor ${PASSWORDS.user}`);
     await management.type('server 1');
     await management.type(`setAttribute ${key} 262 0`, 'y');
     await management.type('exit');

@@ -14,8 +14,8 @@ function lookedUp(shown: string): ScriptBlanks {
 describe('placeholders of a script', () => {
   test('get their values from the script', () => {
     const blanks = new ScriptBlanks();
-    expect(blanks.command('<crypto user> := alice')).toBeNull();
-    expect(blanks.command('loginHSM -u CU -s <crypto user> -hpswd')).toBe('loginHSM -u CU -s alice -hpswd');
+    expect(blanks.command('<crypto user> := auditor')).toBeNull();
+    expect(blanks.command('loginHSM -u CU -s <crypto user> -hpswd')).toBe('loginHSM -u CU -s auditor -hpswd');
   });
 
   test.each([

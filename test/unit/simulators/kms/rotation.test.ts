@@ -145,7 +145,7 @@ describe('automatic rotation', () => {
     });
   });
 
-  it('keeps its period until it is switched off', async () => {
+  it('keeps its period until it is disabled', async () => {
     const kms = await aKmsService();
     const KeyId = await aKey(kms);
     await kms.call('EnableKeyRotation', { KeyId, RotationPeriodInDays: 100 });

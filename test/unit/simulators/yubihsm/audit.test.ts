@@ -193,7 +193,7 @@ describe('options', () => {
   });
   test('reading an unknown option is refused', async () => await expectRefused(getOption(5), 'invalid-data'));
 
-  test('algorithms can be switched off only on a new device', async () => {
+  test('algorithms can be disabled only on a new device', async () => {
     await setOption(OPTION.toggle, 47, 0, 46, 1);
     const settings = Buffer.from(await getOption(OPTION.toggle));
     expect(settings[settings.indexOf(Buffer.of(47)) + 1]).toBe(0);
@@ -201,7 +201,7 @@ describe('options', () => {
     await client.create('generate-asymmetric-key', { algorithm: 'ecp256' });
     await expectRefused(setOption(OPTION.toggle, 47, 1), 'insufficient-permissions');
   });
-  test('a fixed algorithm cannot be switched off until a reset', async () => {
+  test('a fixed algorithm cannot be disabled until a reset', async () => {
     const settingOf = async (algorithm: number): Promise<number | undefined> => {
       const settings = await getOption(OPTION.toggle);
       return settings[2 * [...settings].filter((_, at) => at % 2 === 0).indexOf(algorithm) + 1];

@@ -78,7 +78,7 @@ test('before 2.3, P-256 keys cannot log in', async () => {
   await expectOuter(callOutside(client.device, 'get-device-public-key'), 'invalid-command');
 });
 
-test('before 2.2, algorithms cannot be switched off', async () => {
+test('before 2.2, algorithms cannot be disabled', async () => {
   const client = await open('2.1');
   await expectRefused(client.call('get-option', Uint8Array.of(4)), 'invalid-data');
   await expectRefused(client.call('set-option', Uint8Array.of(4, 0, 2, ALGORITHM.ecp224, 0)), 'invalid-data');

@@ -1,5 +1,5 @@
 /**
- * Switches the uses of a key off and on with cloudhsm-cli, because Client SDK 5 cannot do that through PKCS#11. The
+ * Disables the uses of a key and on with cloudhsm-cli, because Client SDK 5 cannot do that through PKCS#11. The
  * tool changes one attribute with each command (user guide, `cloudhsm_cli-key-set-attribute`).
  */
 

@@ -1,4 +1,4 @@
-/** Switches the uses of a key off and on through PKCS#11, all of them in one call. */
+/** Disables the uses of a key and on through PKCS#11, all of them in one call. */
 
 import { inList, usageActions } from '../../../../device/kit/usage-actions.ts';
 import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
@@ -23,10 +23,10 @@ export const USAGE_ACTIONS = usageActions<Token>({
   async refusal(token, uses) {
     const { name, profile } = token;
     if (!profile.canSetAttributes)
-      return `${name} cannot change the usage of an existing key through PKCS#11; switch off ${inList(uses)} with ${profile.attributeCommand ?? "the vendor's tool"}, then run this step again`;
-    const failure = await token.guard('reading', 'switch off a throw-away key', () => refusalToSwitch(token));
+      return `${name} cannot change the usage of an existing key through PKCS#11; disable ${inList(uses)} with ${profile.attributeCommand ?? "the vendor's tool"}, then run this step again`;
+    const failure = await token.guard('reading', 'disable a throw-away key', () => refusalToSwitch(token));
     if (failure === null) return null;
-    return `${name} refuses to switch off a session key (C_SetAttributeValue: ${failure}); if ${DECLARE}; if it refuses only session keys, write true there`;
+    return `${name} refuses to disable a session key (C_SetAttributeValue: ${failure}); if ${DECLARE}; if it refuses only session keys, write true there`;
   },
   async open(token, ref) {
     const what = inWords(ref.locator);

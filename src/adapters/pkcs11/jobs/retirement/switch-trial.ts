@@ -12,13 +12,13 @@ import { Answers } from '../../token-cache.ts';
 
 const TRIALS = new Answers<string | null>();
 
-/** Returns the error of the device. Returns null if it has switched a use off, or if only the canary can try that. */
+/** Returns the error of the device. Returns null if it has disabled a use, or if only the canary can try that. */
 export async function refusalToSwitch(token: Token): Promise<string | null> {
   if (!token.isProbing || token.canSwitchOff === true) return null;
   return await TRIALS.get(token, '', () => trySwitching(token, [false]));
 }
 
-/** Returns the error of a device that has switched a use off, and not on again. Returns null in all other cases. */
+/** Returns the error of a device that has disabled a use, and not on again. Returns null in all other cases. */
 export async function refusalToRestore(token: Token): Promise<string | null> {
   return token.isProbing ? await TRIALS.get(token, 'restore', () => trySwitching(token, [false, true])) : null;
 }

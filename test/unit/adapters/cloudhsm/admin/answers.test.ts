@@ -52,8 +52,8 @@ describe('a listing of keys', () => {
   const key = {
     'key-reference': '0x00000000000c0010',
     'key-info': {
-      'key-owners': [{ username: 'Alice', 'key-coverage': 'full' }],
-      'shared-users': [{ username: 'bob', 'key-coverage': 'full' }, 'carol'],
+      'key-owners': [{ username: 'Auditor', 'key-coverage': 'full' }],
+      'shared-users': [{ username: 'custodian', 'key-coverage': 'full' }, 'deputy'],
       'key-quorum-values': { 'manage-key-quorum-value': 0, 'use-key-quorum-value': 2 },
       'cluster-coverage': 'full',
     },
@@ -65,8 +65,8 @@ describe('a listing of keys', () => {
     expect(page).toMatchObject({ next: '1', total: 3 });
     expect(page?.keys[0]).toMatchObject({
       reference: '0x00000000000c0010',
-      owners: ['alice'],
-      sharedWith: ['bob', 'carol'],
+      owners: ['auditor'],
+      sharedWith: ['custodian', 'deputy'],
       useQuorum: 2,
       disagreements: ['attributes.wrap is inconsistent'],
     });
@@ -78,7 +78,7 @@ describe('a listing of keys', () => {
 });
 
 it('finds disagreements at any depth, and names the user', () => {
-  const sharing = { info: { 'shared-users': [{ username: 'bob', 'key-coverage': 'inconsistent' }] } };
-  expect(disagreementsIn(sharing)).toEqual(['info.shared-users (bob).key-coverage is inconsistent']);
+  const sharing = { info: { 'shared-users': [{ username: 'custodian', 'key-coverage': 'inconsistent' }] } };
+  expect(disagreementsIn(sharing)).toEqual(['info.shared-users (custodian).key-coverage is inconsistent']);
   expect(disagreementsIn({ deep: [{ deeper: { value: 'full' } }] })).toEqual([]);
 });

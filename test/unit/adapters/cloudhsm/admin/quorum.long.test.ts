@@ -13,7 +13,7 @@ import { aCluster, nodeAt, PASSWORD } from '../../../../support/cloudhsm/cluster
 import { aCeremony, type Ceremony, OfficerTerminal } from '../../../../support/cloudhsm/quorum-officers.ts';
 
 const password = new Secret('correct-horse');
-const alice = { username: 'alice', role: 'crypto-user', password };
+const auditor = { username: 'auditor', role: 'crypto-user', password };
 
 interface Scene {
   readonly cluster: SimulatedCluster;
@@ -97,7 +97,7 @@ describe('a quorum of officers', () => {
   it('creates a user with two signatures, in the session of the officer who requested the token', async () => {
     const at = await scene();
     const { cluster, device, token, approve, terminal } = at;
-    const without = await refusal(perform(device, 'create-user', alice));
+    const without = await refusal(perform(device, 'create-user', auditor));
     expect(without).toMatchObject({ code: 'device-refused', outcome: 'not-applied' });
     expect(without.message).toContain('Quorum approval is required for this operation');
 
@@ -126,26 +126,26 @@ describe('a quorum of officers', () => {
     const { approval } = (await perform(device, 'approve-quorum-token', approve)).outputs;
     expect((await perform(device, 'list-quorum-tokens')).outputs.tokens).toEqual(['officer1 user 0/2 600 s']);
 
-    const call = await intent(device, 'create-user', { ...alice, approval });
+    const call = await intent(device, 'create-user', { ...auditor, approval });
     const waiting = await refusal(device.perform(call));
     // The officer can create the user at any time, so the result of the call is open.
     expect(waiting).toMatchObject({ code: 'approval-waiting', outcome: 'unknown', exitCode: 4 });
     expect(waiting.hint).toBe(
-      `In the open session of officer1, with the new password at its prompt:\n  user create --username alice --role crypto-user --approval ${approval}`,
+      `In the open session of officer1, with the new password at its prompt:\n  user create --username auditor --role crypto-user --approval ${approval}`,
     );
     await expect(device.reconcile(call, null)).rejects.toMatchObject({ code: 'approval-waiting' });
     await terminal.follow(waiting);
-    expect((await device.perform(call)).outputs).toEqual({ user: 'alice' });
-    expect(await device.reconcile(call, null)).toMatchObject({ state: 'done', outputs: { user: 'alice' } });
-    for (const node of cluster.nodes) expect(node.users().map((user) => user.name)).toContain('alice');
+    expect((await device.perform(call)).outputs).toEqual({ user: 'auditor' });
+    expect(await device.reconcile(call, null)).toMatchObject({ state: 'done', outputs: { user: 'auditor' } });
+    for (const node of cluster.nodes) expect(node.users().map((user) => user.name)).toContain('auditor');
     expect((await perform(device, 'list-quorum-tokens')).outputs.tokens).toEqual([]);
 
-    const again = { username: 'bob', role: 'crypto-user', password, approval };
+    const again = { username: 'custodian', role: 'crypto-user', password, approval };
     await expect(perform(device, 'create-user', again)).rejects.toMatchObject({
       code: 'quorum-token-ended',
       outcome: 'not-applied',
     });
-    for (const node of cluster.nodes) expect(node.users().map((user) => user.name)).not.toContain('bob');
+    for (const node of cluster.nodes) expect(node.users().map((user) => user.name)).not.toContain('custodian');
   });
 
   it('never logs in as the officer whose session is open, and says how long a token can be signed', async () => {
@@ -168,7 +168,7 @@ describe('a quorum of officers', () => {
     await sign(at, 'officer1');
     await sign(at, 'officer2');
     const { approval } = (await perform(device, 'approve-quorum-token', at.approve)).outputs;
-    const call = await intent(device, 'create-user', { ...alice, approval });
+    const call = await intent(device, 'create-user', { ...auditor, approval });
     await terminal.follow(await refusal(device.perform(call)));
     await device.perform(call);
     expect([...users]).toEqual([undefined, 'user4']);
@@ -179,7 +179,7 @@ describe('a quorum of officers', () => {
     const { device, approve, terminal, token } = at;
     const approval = await approved(at);
     await terminal.close();
-    await expect(perform(device, 'create-user', { ...alice, approval })).rejects.toMatchObject({
+    await expect(perform(device, 'create-user', { ...auditor, approval })).rejects.toMatchObject({
       code: 'quorum-token-ended',
       outcome: 'not-applied',
     });
@@ -252,9 +252,9 @@ describe('a quorum of officers', () => {
     ceremony.sign('officer1', `${ceremony.tokenFile}.to-sign`, wanted);
     await sign(at, 'officer2');
     const { approval } = (await perform(device, 'approve-quorum-token', approve)).outputs;
-    const call = await intent(device, 'create-user', { ...alice, approval });
+    const call = await intent(device, 'create-user', { ...auditor, approval });
     await terminal.follow(await refusal(device.perform(call)));
-    expect((await device.perform(call)).outputs).toEqual({ user: 'alice' });
+    expect((await device.perform(call)).outputs).toEqual({ user: 'auditor' });
   });
 
   it('reports an approved token that has expired before the change, whatever the change is', async () => {
@@ -263,7 +263,7 @@ describe('a quorum of officers', () => {
     const approval = await approved(at);
     time.now += 601_000;
     for (const [action, args] of [
-      ['create-user', alice],
+      ['create-user', auditor],
       ['delete-user', { username: 'user5', role: 'crypto-user' }],
       ['set-quorum-value', { service: 'user', value: 3 }],
     ] as const) {
@@ -277,7 +277,7 @@ describe('a quorum of officers', () => {
       nodeAt(cluster, 0)
         .users()
         .map((user) => user.name),
-    ).not.toContain('alice');
+    ).not.toContain('auditor');
   });
 
   it('deletes a user in the session of the officer, and refuses a name that nobody has', async () => {

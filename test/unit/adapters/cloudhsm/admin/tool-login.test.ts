@@ -10,11 +10,11 @@ import { Secret } from '../../../../../src/primitives/keys/secret.ts';
 import { RefusedPins } from '../../../../../src/primitives/storage/refused-pins.ts';
 import { folderOfTest } from '../../../../support/runner/test-folders.ts';
 
-const PIN = new Secret('anna:pass-word-1');
+const PIN = new Secret('admin1:pass-word-1');
 const BUSY = '{"error_code":1,"data":"Received error response code from Server. Response Code: 187"}';
 const REFUSED = '{"error_code":1,"data":"refused"}';
 const KEYS = '{"error_code":0,"data":{"matched_keys":[]}}';
-const USERS = '{"error_code":0,"data":{"users":[{"username":"anna","role":"crypto-user","locked":"false"}]}}';
+const USERS = '{"error_code":0,"data":{"users":[{"username":"admin1","role":"crypto-user","locked":"false"}]}}';
 
 /** The tool gives these answers to the commands with a login, and then repeats the last one. */
 function cluster(...answers: readonly string[]) {

@@ -12,18 +12,18 @@ import { aCluster, nodeAt, PASSWORD } from '../../../../support/cloudhsm/cluster
 import { temporaryHome } from '../../../../support/pkcs11/pkcs11-devices.ts';
 
 const password = new Secret('correct-horse');
-const alice = { username: 'Alice', role: 'crypto-user', password };
+const auditor = { username: 'Auditor', role: 'crypto-user', password };
 
 describe('create-user', () => {
   it('creates the user on every HSM, with the given password', async () => {
     const cluster = await aCluster();
     const device = await administered(cluster);
-    expect((await perform(device, 'create-user', alice)).outputs).toEqual({ user: 'alice' });
-    for (const node of cluster.nodes) node.login('CU', 'alice', 'correct-horse').logout();
+    expect((await perform(device, 'create-user', auditor)).outputs).toEqual({ user: 'auditor' });
+    for (const node of cluster.nodes) node.login('CU', 'auditor', 'correct-horse').logout();
     const { outputs } = await perform(device, 'list-users');
     expect(outputs).toEqual({
       admins: ['admin', 'officer1', 'officer2'],
-      crypto_users: ['user4', 'user5', 'alice'],
+      crypto_users: ['user4', 'user5', 'auditor'],
       locked: [],
     });
   });
@@ -51,7 +51,7 @@ describe('create-user', () => {
   ])('refuses %s before it calls the tool', async (_, wrong) => {
     const cluster = await aCluster();
     const device = await administered(cluster);
-    await expect(device.perform({ action: 'create-user', args: { ...alice, ...wrong } })).rejects.toMatchObject({
+    await expect(device.perform({ action: 'create-user', args: { ...auditor, ...wrong } })).rejects.toMatchObject({
       code: 'argument-invalid',
     });
     expect(nodeAt(cluster, 0).users()).toHaveLength(6);
@@ -60,22 +60,22 @@ describe('create-user', () => {
   it('finds the user after a lost answer, and reports it as absent if nothing was created', async () => {
     const cluster = await aCluster();
     const device = await administered(cluster, { tool: silentAfter(simulatedTool(cluster), 'user create') });
-    const call = await intent(device, 'create-user', alice);
+    const call = await intent(device, 'create-user', auditor);
     expect(await device.reconcile(call, null)).toEqual({ state: 'absent' });
     await expect(device.perform(call)).rejects.toMatchObject({ code: 'outcome-unknown', outcome: 'unknown' });
-    expect(await device.reconcile(call, null)).toMatchObject({ state: 'done', outputs: { user: 'alice' } });
+    expect(await device.reconcile(call, null)).toMatchObject({ state: 'done', outputs: { user: 'auditor' } });
   });
 
   it('cannot reconcile a user that exists on some HSMs only, and sync-check names these HSMs', async () => {
     const cluster = await aCluster();
     const device = await administered(cluster, { tool: failingAt(cluster, 'user create') });
-    const call = await intent(device, 'create-user', alice);
+    const call = await intent(device, 'create-user', auditor);
     await expect(device.perform(call)).rejects.toMatchObject({ outcome: 'unknown' });
     cluster.restore(4);
     expect(await device.reconcile(call, null)).toMatchObject({ state: 'ambiguous' });
     await expect(perform(device, 'sync-check')).rejects.toMatchObject({
       code: 'out-of-sync',
-      message: expect.stringContaining('alice'),
+      message: expect.stringContaining('auditor'),
     });
     await perform(device, 'sync-repair', { from: 3 });
     expect((await perform(device, 'sync-check')).outputs).toEqual({ in_sync: true, differences: [] });
@@ -84,7 +84,7 @@ describe('create-user', () => {
 
   it('needs an admin', async () => {
     const device = await administered(await aCluster(), { admin: null });
-    await expect(perform(device, 'create-user', alice)).rejects.toMatchObject({
+    await expect(perform(device, 'create-user', auditor)).rejects.toMatchObject({
       code: 'capability-missing',
       message: expect.stringContaining('admin-pin'),
     });
@@ -101,7 +101,7 @@ describe('the login of the tool', () => {
         .users()
         .find((user) => user.name === 'officer1')?.loginFailures;
     for (let call = 0; call < 3; call += 1) {
-      await expect(perform(device, 'create-user', alice)).rejects.toMatchObject({
+      await expect(perform(device, 'create-user', auditor)).rejects.toMatchObject({
         code: 'login-refused',
         outcome: 'not-applied',
         scope: 'run',
@@ -109,15 +109,15 @@ describe('the login of the tool', () => {
     }
     expect(failures()).toBe(1);
     const later = await administered(cluster, options);
-    await expect(perform(later, 'create-user', alice)).rejects.toMatchObject({ code: 'login-remembered' });
+    await expect(perform(later, 'create-user', auditor)).rejects.toMatchObject({ code: 'login-remembered' });
     expect(failures()).toBe(1);
     const corrected = await administered(cluster, { home: options.home });
-    await perform(corrected, 'create-user', alice);
+    await perform(corrected, 'create-user', auditor);
   });
 
   it('does not show the password of a user that does not exist', async () => {
     const device = await administered(await aCluster(), { admin: 'nobody' });
-    await expect(perform(device, 'create-user', alice)).rejects.toMatchObject({ code: 'login-refused' });
+    await expect(perform(device, 'create-user', auditor)).rejects.toMatchObject({ code: 'login-refused' });
   });
 
   it('is not tried for a locked user', async () => {
@@ -126,7 +126,7 @@ describe('the login of the tool', () => {
       for (const node of cluster.nodes) expect(() => node.login('CO', 'officer1', 'wrong-password')).toThrow();
     }
     const device = await administered(cluster);
-    await expect(perform(device, 'create-user', alice)).rejects.toMatchObject({ code: 'pin-locked' });
+    await expect(perform(device, 'create-user', auditor)).rejects.toMatchObject({ code: 'pin-locked' });
     expect((await perform(device, 'list-users')).outputs.locked).toEqual(['officer1']);
   });
 });
