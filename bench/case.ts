@@ -1,6 +1,6 @@
 /**
  * What a case of the benchmark gives, and how it counts: ratios and medians, because the machine is shared (facts:
- * docs/benchmark.md).
+ * docs/reference/speed.md).
  */
 export interface CaseResult {
   readonly name: string;

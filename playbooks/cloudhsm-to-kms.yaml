@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../schema/playbook.schema.json
 #
 # Moves keys from a CloudHSM cluster into AWS KMS. AES-256 and HMAC keys are wrapped with RSA-OAEP, private keys with the RSA-AES key
-# wrap (docs/8-reference/pkcs11.md). No key is ever in plaintext on this computer.
+# wrap (docs/devices/pkcs11.md). No key is ever in plaintext on this computer.
 #
 #   keyferry plan playbooks/cloudhsm-to-kms.yaml -d playbooks/devices.kms.yaml -i prefix=payments-
 #   keyferry run  playbooks/cloudhsm-to-kms.yaml -d playbooks/devices.kms.yaml -i prefix=payments-

@@ -5,7 +5,7 @@
 #   keyferry plan playbooks/to-kms.yaml -d playbooks/devices.kms.yaml --device source=cluster --device target=account
 #   keyferry run  playbooks/to-kms.yaml -d playbooks/devices.kms.yaml --device source=cluster --device target=account
 #
-# This moves keys, not data: KMS cannot decrypt what an AES key has encrypted outside KMS (docs/2-move/kms.md).
+# This moves keys, not data: KMS cannot decrypt what an AES key has encrypted outside KMS (docs/devices/kms.md).
 keyferry: 1
 playbook: to-kms
 title: Move keys from any source into AWS KMS

@@ -6,7 +6,7 @@
 #   keyferry plan playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml -i prefix=payments-
 #   keyferry run  playbooks/yubihsm-to-kms.yaml -d playbooks/devices.yubihsm.yaml -i prefix=payments-
 #
-# AES keys need yubihsm-to-kms-symmetric.yaml. docs/2-move/yubihsm.md lists which key can move where.
+# AES keys need yubihsm-to-kms-symmetric.yaml. docs/devices/yubihsm.md lists which key can move where.
 keyferry: 1
 playbook: yubihsm-to-kms
 title: Move exportable RSA and EC keys from a YubiHSM into AWS KMS

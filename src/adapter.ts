@@ -1,5 +1,5 @@
 /**
- * `keyferry/adapter`: what the author of an adapter needs. docs/7-automate/adapters.md is its manual.
+ * `keyferry/adapter`: what the author of an adapter needs. docs/automate/adapters.md is its manual.
  *
  * @packageDocumentation
  */

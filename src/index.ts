@@ -1,5 +1,5 @@
 /**
- * keyferry as a library. docs/7-automate/library.md is its manual.
+ * keyferry as a library. docs/automate/library.md is its manual.
  *
  * @packageDocumentation
  */

@@ -30,7 +30,7 @@ const INDEX = 'docs/README.md';
 const ROOT = join(import.meta.dirname, '..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-describe('docs/errors.md', () => {
+describe('docs/reference/errors.md', () => {
   const { path } = generateErrorDocs();
 
   test.each(Object.entries(ERROR_CODES))('lists %s once, with its meaning and what to do', (code, spec) => {
@@ -53,11 +53,11 @@ describe('the reference of playbooks, devices files and actions', () => {
 
   test.each(Object.values(ADAPTERS))('lists every driver and action of $name once', (adapter) => {
     const drivers = Object.keys(adapter.drivers).map((driver) => `${adapter.name} with driver ${driver}`);
-    const settings = headingsOf(['docs/8-reference/settings.md', 'docs/8-reference/simulated-devices.md']);
+    const settings = headingsOf(['docs/reference/settings.md', 'docs/devices/simulators.md']);
     expect(drivers.filter((heading) => settings.filter((other) => other === heading).length !== 1)).toEqual([]);
 
     const row =
-      read('docs/8-reference/actions/README.md')
+      read('docs/reference/actions/README.md')
         .split('\n')
         .find((line) => line.startsWith(`| ${adapter.name} |`)) ?? '';
     const [, base] = /all actions of \[([\w-]+)\]/.exec(row) ?? [];
@@ -66,7 +66,7 @@ describe('the reference of playbooks, devices files and actions', () => {
     const own = Object.entries(adapter.actions).filter(([, spec]) => !inherited.has(spec));
     expect(listed.map(([, name]) => name)).toEqual(own.map(([name]) => name));
     for (const [, name, page] of listed)
-      expect(headingsOf([`docs/8-reference/actions/${page}`]).filter((heading) => heading === name)).toHaveLength(1);
+      expect(headingsOf([`docs/reference/actions/${page}`]).filter((heading) => heading === name)).toHaveLength(1);
   });
 });
 
@@ -86,7 +86,7 @@ describe('src/AUDIT.md', () => {
     expect(rowsOf('src/AUDIT.md').map(([name, , blocks, warns]) => [name, blocks, warns])).toEqual(
       Object.entries(NEEDS).map(([name, { blocks, warns }]) => [name, blocks.join(', '), warns.join(', ')]),
     );
-    expect(rowsOf('docs/4-check/check.md').map(([title]) => title)).toEqual(
+    expect(rowsOf('docs/finish/check.md').map(([title]) => title)).toEqual(
       Object.values(NEEDS).map(({ title }) => title),
     );
   });
@@ -106,14 +106,14 @@ describe('src/AUDIT.md', () => {
   });
 });
 
-describe('docs/1-start/troubleshooting.md', () => {
+describe('docs/help/troubleshooting.md', () => {
   test('quotes in its headings only words that keyferry prints, unless it names another program', () => {
     const messages = ['src', 'playbooks']
       .flatMap((folder) => readdirSync(join(ROOT, folder), { recursive: true }).map((name) => `${folder}/${name}`))
       .filter((path) => /\.(ts|yaml)$/.test(path) && !path.startsWith('src/simulators/'))
       .map((path) => read(path).replaceAll(/^\s*(?:\/?\*|\/\/|#).*$/gm, ''))
       .join('\n');
-    const symptoms = (read('docs/1-start/troubleshooting.md').match(/^### .*/gm) ?? [])
+    const symptoms = (read('docs/help/troubleshooting.md').match(/^### .*/gm) ?? [])
       .filter((heading) => !/\(from [\w ]+\)$/.test(heading))
       .flatMap((heading) => heading.match(/`[^`]+`/g) ?? []);
     // Three dots stand for a part of the message that varies.
@@ -131,7 +131,7 @@ describe('docs/1-start/troubleshooting.md', () => {
 
 describe('the glossary', () => {
   test('has its terms in alphabetical order', () => {
-    const terms = readTable(read('docs/1-start/how-it-works.md'), 'Glossary').map(([term = '']) =>
+    const terms = readTable(read('docs/start/how-it-works.md'), 'Glossary').map(([term = '']) =>
       term.toLowerCase().replaceAll('-', ''),
     );
     expect(terms).not.toEqual([]);
@@ -207,7 +207,7 @@ describe('the documentation', () => {
   });
 
   test('has the rows of the upgrade page in one table, with the newest version first', () => {
-    const page = read('docs/upgrade.md');
+    const page = read('docs/help/upgrade.md');
     const versions = readTable(page, 'What applies to your version').map(([version = '']) => version);
     expect(page.match(/^\|---/gm)).toHaveLength(1);
     expect(
@@ -316,15 +316,15 @@ describe('the text of the documentation', () => {
 
   // Screens of released versions, or playbooks and devices files that people have copied, name these pages.
   test.each([
-    ['docs/1-start/devices-file.md', 'PINs and other secrets'],
-    ['docs/2-move/keystores.md', 'adapter: keystore'],
-    ['docs/2-move/kms.md', 'cannot decrypt what an HSM has encrypted'],
-    ['docs/2-move/vault.md', 'keyferry: Vault as the target'],
-    ['docs/2-move/yubihsm.md', 'Which keys can move'],
-    ['docs/7-automate/fleet.md', 'TEMPORAL_ADDRESS'],
-    ['docs/7-automate/playbooks.md', 'Write a playbook'],
-    ['docs/8-reference/pkcs11.md', 'Devices that pad keys'],
-    ['docs/8-reference/settings.md', 'Settings of each driver'],
+    ['docs/migrate/connect.md', 'PINs and other secrets'],
+    ['docs/devices/key-files.md', 'adapter: keystore'],
+    ['docs/devices/kms.md', 'cannot decrypt what an HSM has encrypted'],
+    ['docs/devices/vault.md', 'keyferry: Vault as the target'],
+    ['docs/devices/yubihsm.md', 'Which keys can move'],
+    ['docs/automate/fleet.md', 'TEMPORAL_ADDRESS'],
+    ['docs/automate/playbooks.md', 'Write a playbook'],
+    ['docs/devices/pkcs11.md', 'Devices that pad keys'],
+    ['docs/reference/settings.md', 'Settings of each driver'],
   ])('still leads from %s to its topic', (path, topic) => expect(read(path)).toContain(topic));
 
   test.each(PAGES)('closes every code block: %s', (path) => {

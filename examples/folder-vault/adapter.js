@@ -1,6 +1,6 @@
 /**
  * A complete adapter for keyferry. Its device is a toy: a folder with one encrypted file for each key. The code of the
- * toy runs inside keyferry and sees the keys in plaintext, so use it only to learn. docs/7-automate/adapters.md walks through it.
+ * toy runs inside keyferry and sees the keys in plaintext, so use it only to learn. docs/automate/adapters.md walks through it.
  */
 import * as crypto from 'node:crypto';
 import { link, mkdir, open, readdir, readFile, rm } from 'node:fs/promises';

@@ -1,5 +1,5 @@
 /**
- * docs/8-reference/actions: the actions of each adapter, from their declarations. README.md has the index and the
+ * docs/reference/actions: the actions of each adapter, from their declarations. README.md has the index and the
  * values that several actions take.
  */
 
@@ -34,7 +34,7 @@ export function generateActionDocs(adapters: Readonly<Record<string, Adapter>>):
     return own.length === 0 ? [] : [page({ ...group, summary: summaryOf(group, groups.slice(0, at)) }, own, sections)];
   });
   const index = groups.map((group, at) => `| ${group.name} | ${links(group, groups.slice(0, at), homes)} |`);
-  const readme = withGeneratedParts('docs/8-reference/actions/README.md', {
+  const readme = withGeneratedParts('docs/reference/actions/README.md', {
     index: ['| adapter | actions |', '|---|---|', ...index].join('\n'),
     values: values.map(({ text }) => text).join('\n\n'),
   });
@@ -87,7 +87,7 @@ function page(group: Group, actions: readonly (readonly [string, ActionSpec])[],
     ...(common.size === 0 ? [] : [commonText(common, sections)]),
     ...actions.map(([name, spec]) => actionText(name, spec, common, sections)),
   ];
-  return { path: `docs/8-reference/actions/${group.name}.md`, text: `${text.join('\n\n')}\n` };
+  return { path: `docs/reference/actions/${group.name}.md`, text: `${text.join('\n\n')}\n` };
 }
 
 type Common = ReadonlyMap<string, readonly [name: string, field: Field]>;
@@ -138,7 +138,7 @@ const factsOf = (action: ActionSpec): string[] =>
     `Effect: ${action.effect}.`,
     action.establishes === undefined
       ? ''
-      : `Tells the [ledger](../../1-start/how-it-works.md#the-state-directory): ${FACTS[action.establishes]}.`,
+      : `Tells the [ledger](../../start/how-it-works.md#the-state-directory): ${FACTS[action.establishes]}.`,
     action.role?.kind === 'check' ? 'Check.' : '',
     action.exposes === undefined ? '' : `**Exposes keys${action.isForPeople === true ? ' to people' : ''}.**`,
     action.pointOfNoReturn === true ? '**Cannot be undone.**' : '',

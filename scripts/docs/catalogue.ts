@@ -1,4 +1,4 @@
-/** docs/8-reference/catalogue.md: every playbook of the package, with its devices, its inputs and their defaults. */
+/** docs/reference/catalogue.md: every playbook of the package, with its devices, its inputs and their defaults. */
 import { fileURLToPath } from 'node:url';
 import { readPlaybook } from '../../src/operations/project/named-playbook.ts';
 import { packagedPlaybook } from '../../src/operations/project/package-files.ts';
@@ -13,7 +13,7 @@ const INTRODUCTION = `# The playbook catalogue
 
 <!-- Generated from playbooks/ by: npm run generate -->
 
-This page lists the playbooks that come with keyferry. A [playbook](../7-automate/playbooks.md) is a file with the steps for one job, such as moving keys to an
+This page lists the playbooks that come with keyferry. A [playbook](../automate/playbooks.md) is a file with the steps for one job, such as moving keys to an
 HSM. \`keyferry migrate\` chooses its playbooks by itself, so you need this page mainly to look up their *inputs*. An input is a value that changes what a
 playbook does.
 
@@ -24,7 +24,7 @@ For \`migrate\`, set an input under \`inputs\` in [\`migration.yaml\`](migration
 with \`-i NAME=VALUE\`. \`keyferry help NAME\` shows the steps of a playbook.
 
 Each playbook has its own names for the devices that it needs. If your devices file uses other names, add \`--device ROLE=NAME\`, where ROLE is the name in the
-playbook. The word in brackets after each name is the adapter or the [contract](../7-automate/playbooks.md#contracts) that the device must have. The folder
+playbook. The word in brackets after each name is the adapter or the [contract](../automate/playbooks.md#contracts) that the device must have. The folder
 \`playbooks\` also contains sample devices files, whose names begin with \`devices.\`.`;
 
 export async function generateCatalogue(): Promise<GeneratedFile> {
@@ -42,7 +42,7 @@ export async function generateCatalogue(): Promise<GeneratedFile> {
     for (const { name } of all)
       parts.push(section(name, await readPlaybook(fileURLToPath(packagedPlaybook(`${name}.yaml`)))));
   }
-  return { path: 'docs/8-reference/catalogue.md', text: `${parts.join('\n\n')}\n` };
+  return { path: 'docs/reference/catalogue.md', text: `${parts.join('\n\n')}\n` };
 }
 
 function section(name: string, { title, devices, inputs, exposesPlaintext }: Playbook): string {

@@ -1,5 +1,5 @@
 /**
- * docs/8-reference/command-line.md: every command and option as the program declares them, the exit codes, and what
+ * docs/reference/command-line.md: every command and option as the program declares them, the exit codes, and what
  * `--json` prints.
  */
 import type { Command } from 'commander';
@@ -18,7 +18,7 @@ const INTRODUCTION = `# The command line
 <!-- Generated from src/cli/main-commands.ts by: npm run generate -->
 
 This page lists every command with its options, and then the exit codes and the output for scripts. \`keyferry COMMAND --help\` explains one command in more
-detail, with examples. If you are new to keyferry, read [how a migration works](../1-start/how-it-works.md).
+detail, with examples. If you are new to keyferry, read [how a migration works](../start/how-it-works.md).
 
 A script that follows this manual keeps working in later versions. We break that only where users gain from it, and then [the changelog](../../CHANGELOG.md) gives
 the step to take. Whatever keyferry has stored opens in every later version.
@@ -29,7 +29,7 @@ set.
 Many commands ask before they change anything. Without a terminal they cannot ask, so you must pass \`--yes\`. Otherwise the command changes nothing, and exits
 with code 2 and the error \`confirmation-required\`.
 
-A [run](../2-move/run.md) pauses when you press Ctrl-C or close its terminal. To keep a run going after you log out, start it with \`nohup\`, and send its output
+A [run](../migrate/run.md) pauses when you press Ctrl-C or close its terminal. To keep a run going after you log out, start it with \`nohup\`, and send its output
 to a file. \`keyferry resume\` continues a run that was paused or killed.
 `;
 
@@ -76,7 +76,7 @@ export function generateCommandLineDocs(): GeneratedFile {
     jsonFields(),
     csvColumns(),
   ];
-  return { path: 'docs/8-reference/command-line.md', text: `${parts.join('\n')}` };
+  return { path: 'docs/reference/command-line.md', text: `${parts.join('\n')}` };
 }
 
 function sections(command: Command, parent = 'keyferry'): string[] {
@@ -115,7 +115,7 @@ function exitCodes(): string {
 ${rows.join('\n')}
 
 If several exit codes apply, keyferry uses the one that comes first in this order: ${EXIT_CODE_PRECEDENCE.join(', ')}.
-[Error codes](../errors.md) explains each error, and says what to do about it.
+[Error codes](errors.md) explains each error, and says what to do about it.
 `;
 }
 
@@ -140,7 +140,7 @@ explanation:
 | \`canGo\` | True only if nothing on the old device is still needed. |
 | \`open\` | The number of objects for which you still need the old device. |
 | \`waitingFor\` | The things that people must do before the migration can continue. |
-| \`openWork\` | In \`migrate\`, \`retire\` and \`overview\`: [the list of what is left to do](../1-start/how-it-works.md#read-the-list-and-paste-the-block), in order. Each task has \`what\`, \`who\`, \`isDue\`, \`count\`, \`objects\` (the first 20 labels), \`text\` and \`command\`. \`isDue\` is false if other work must come first. |
+| \`openWork\` | In \`migrate\`, \`retire\` and \`overview\`: [the list of what is left to do](../start/how-it-works.md#read-the-list-and-paste-the-block), in order. Each task has \`what\`, \`who\`, \`isDue\`, \`count\`, \`objects\` (the first 20 labels), \`text\` and \`command\`. \`isDue\` is false if other work must come first. |
 | \`edit\` | The block of YAML for these tasks, if they need one. Its \`lines\` belong into \`file\`, after the line \`afterLine\`, in place of \`replacedLines\` lines. |
 | \`next\` | The next command, or null if nothing is left. |
 | \`cannotBeUndone\` | In a plan of \`migrate\`: the sentences about what cannot be undone. |

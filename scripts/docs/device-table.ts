@@ -1,4 +1,4 @@
-/** docs/2-move/mechanisms.md: what keyferry can do on each kind of device, by the rules that the commands follow. */
+/** docs/reference/mechanisms.md: what keyferry can do on each kind of device, by the rules that the commands follow. */
 import { fileURLToPath } from 'node:url';
 import type { Adapter } from '../../src/device/adapter.ts';
 import {
@@ -43,20 +43,20 @@ async function abilities(): Promise<Readonly<Record<string, Ability>>> {
   return {
     '[Move keys from it](#routes)': fits(...routes.map(({ from }) => from)),
     '[Move keys to it](#routes)': isTarget,
-    '[Generate successors](../3-replace/successors.md)': fits('key-generator'),
+    '[Generate successors](../replace/keys.md)': fits('key-generator'),
     '[Store certificates](#objects-besides-keys)': (adapter) => {
       const limit = adapter.conventions?.certificates;
       return isTarget(adapter) && (limit === undefined || CERTIFICATES[limit]);
     },
     '[Copy objects that belong to no key](#objects-besides-keys)': (adapter) =>
       canCopyObjects(kindOf(adapter), kindOf(adapter)),
-    '[Re-encrypt files](../3-replace/re-encrypt.md)': (adapter) => canReencryptFiles(kindOf(adapter), kindOf(adapter)),
-    '[Rewrap data keys](../3-replace/re-encrypt.md#rewrap-data-keys)': fits('kek-holder'),
-    '[Disable old keys](../5-retire/retire.md)': (adapter) => canSwitchOffKeys(kindOf(adapter)),
-    '[Destroy old keys](../5-retire/retire.md#step-3-destroy-the-keys)': (adapter) => canRetireKeys(kindOf(adapter)),
-    '[Hand keys over offline](../6-offline/air-gap-and-backup.md#hand-keys-over)': await isSourceOf('handover-2-pack'),
-    '[Back keys up](../6-offline/air-gap-and-backup.md)': await isSourceOf('hsm-backup', 'yubihsm-backup'),
-    '[Write BYOK packages](byok.md)': await isSourceOf('hsm-to-cloud-package', 'yubihsm-to-cloud-package'),
+    '[Re-encrypt files](../replace/files.md)': (adapter) => canReencryptFiles(kindOf(adapter), kindOf(adapter)),
+    '[Rewrap data keys](../replace/files.md#rewrap-data-keys)': fits('kek-holder'),
+    '[Disable old keys](../finish/retire.md)': (adapter) => canSwitchOffKeys(kindOf(adapter)),
+    '[Destroy old keys](../finish/retire.md#step-3-destroy-the-keys)': (adapter) => canRetireKeys(kindOf(adapter)),
+    '[Hand keys over offline](../migrate/offline.md#hand-keys-over)': await isSourceOf('handover-2-pack'),
+    '[Back keys up](../migrate/offline.md)': await isSourceOf('hsm-backup', 'yubihsm-backup'),
+    '[Write BYOK packages](../devices/byok.md)': await isSourceOf('hsm-to-cloud-package', 'yubihsm-to-cloud-package'),
   };
 }
 

@@ -26,12 +26,12 @@ export function generateDevicesFileDocs(adapters: Readonly<Record<string, Adapte
     return chosen.map((driver, index) => driverSection(driver, chosen.slice(0, index), links)).join('\n\n');
   };
   return [
-    withGeneratedParts('docs/1-start/devices-file.md', { host: shapeTable(HOST_SETTINGS, new Map(), 'setting') }),
-    withGeneratedParts('docs/8-reference/settings.md', {
+    withGeneratedParts('docs/migrate/connect.md', { host: shapeTable(HOST_SETTINGS, new Map(), 'setting') }),
+    withGeneratedParts('docs/reference/settings.md', {
       drivers: sectionsOf(real, ''),
       shared: [...shared].map(sharedSection).join('\n\n'),
     }),
-    withGeneratedParts('docs/8-reference/simulated-devices.md', { simulated: sectionsOf(simulated, 'settings.md') }),
+    withGeneratedParts('docs/devices/simulators.md', { simulated: sectionsOf(simulated, '../reference/settings.md') }),
   ];
 }
 

@@ -1,4 +1,4 @@
-/** docs/errors.md from the table of error codes: every code, grouped by the exit code it ends with. */
+/** docs/reference/errors.md from the table of error codes: every code, grouped by the exit code it ends with. */
 import { ERROR_CODES, type ErrorCodeSpec, type ErrorScope } from '../../src/primitives/errors/codes.ts';
 import { EXIT_CODE_PRECEDENCE, EXIT_CODES } from './exit-codes.ts';
 import { cell } from './shape-table.ts';
@@ -55,7 +55,7 @@ export function generateErrorDocs(): GeneratedFile {
   const sections = [...EXIT_CODES]
     .map(([exitCode, meaning]) => section(exitCode, meaning))
     .filter((text) => text !== '');
-  return { path: 'docs/errors.md', text: `${INTRODUCTION}\n${exitCodeTable()}\n${sections.join('\n')}` };
+  return { path: 'docs/reference/errors.md', text: `${INTRODUCTION}\n${exitCodeTable()}\n${sections.join('\n')}` };
 }
 
 function exitCodeTable(): string {

@@ -1,5 +1,5 @@
 /**
- * The meaning of each exit code, for docs/errors.md and docs/8-reference/command-line.md.
+ * The meaning of each exit code, for docs/reference/errors.md and docs/reference/command-line.md.
  * src/primitives/errors/codes.ts assigns the codes to errors, and src/process.ts adds 70 and 130.
  */
 

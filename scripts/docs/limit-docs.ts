@@ -1,4 +1,4 @@
-/** docs/8-reference/limits.md from the constants that enforce each limit. */
+/** docs/reference/limits.md from the constants that enforce each limit. */
 import { MAX_MANIFEST_BYTES } from '../../src/adapters/files/manifest.ts';
 import { SAME_FILE_ROWS } from '../../src/adapters/files/source-files.ts';
 import { MORE_KEY_PASSWORDS } from '../../src/adapters/keystore/adapter.ts';
@@ -59,7 +59,7 @@ const DATA = table([
   ['A wrapped data key', size(MAX_KEY_BYTES)],
   ['The beginning of a CMS message, in which all recipients must be', size(HEAD_BYTES)],
   ['A file under CBC', 'none'],
-  ['A file under AES-GCM', `${size(MAX_GCM_BYTES)}, and [less on CloudHSM](cloudhsm.md#keys)`],
+  ['A file under AES-GCM', `${size(MAX_GCM_BYTES)}, and [less on CloudHSM](../devices/cloudhsm.md#keys)`],
 ]);
 
 const DEVICES = table([
@@ -75,13 +75,13 @@ const DEVICES = table([
 ]);
 
 export const generateLimitDocs = (): GeneratedFile => ({
-  path: 'docs/8-reference/limits.md',
+  path: 'docs/reference/limits.md',
   text: `# Limits
 
 <!-- Generated from the constants that scripts/docs/limit-docs.ts names by: npm run generate -->
 
 This page lists the largest sizes that keyferry accepts, and how long it waits. The number of keys has no limit, but more keys need
-[more memory](../benchmark.md#how-much-memory-does-it-need).
+[more memory](speed.md#how-much-memory-does-it-need).
 
 ## Files that describe the job
 ${JOB}

@@ -1,5 +1,5 @@
 /**
- * The generated parts of docs/7-automate/playbooks.md: the fields of a playbook, and the names that expressions can
+ * The generated parts of docs/automate/playbooks.md: the fields of a playbook, and the names that expressions can
  * use.
  */
 
@@ -18,7 +18,7 @@ export function generatePlaybookDocs(): GeneratedFile {
     [STEP_OR_GROUP, '[step](#steps) or [group](#steps-that-share-a-condition)'],
     [CANARY, '[canary](#the-canary)'],
   ]);
-  return withGeneratedParts('docs/7-automate/playbooks.md', {
+  return withGeneratedParts('docs/automate/playbooks.md', {
     playbook: shapeTable(PLAYBOOK, sections, 'field'),
     step: shapeTable(STEP, new Map(), 'field'),
     canary: shapeTable(CANARY, new Map(), 'field'),
@@ -29,7 +29,7 @@ export function generatePlaybookDocs(): GeneratedFile {
 }
 
 export const generateMigrationDocs = (inputs: string): GeneratedFile =>
-  withGeneratedParts('docs/8-reference/migration-file.md', {
+  withGeneratedParts('docs/reference/migration-file.md', {
     migration: shapeTable(MIGRATION, new Map(), 'field'),
     inputs,
   });

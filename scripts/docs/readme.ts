@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';
 
-const PAGE = 'docs/benchmark.md';
+const PAGE = 'docs/reference/speed.md';
 
 export function generateReadme(): GeneratedFile {
   const text = readFileSync(join(import.meta.dirname, '../..', PAGE), 'utf8');

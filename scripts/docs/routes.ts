@@ -1,5 +1,5 @@
 /**
- * docs/2-move/mechanisms.md: every source by every target by key type. test/integration/migration/routes.long.test.ts
+ * docs/reference/mechanisms.md: every source by every target by key type. test/integration/migration/routes.long.test.ts
  * runs each cell on simulated devices, and fails if this table says something else.
  */
 import type { GeneratedFile } from './error-docs.ts';
@@ -64,5 +64,5 @@ export function generateRouteDocs(devices: string): GeneratedFile {
     '',
     ...OBSTACLES.map(({ text }, index) => `${index + 1}. ${text}`),
   ];
-  return withGeneratedParts('docs/2-move/mechanisms.md', { devices, routes: table.join('\n') });
+  return withGeneratedParts('docs/reference/mechanisms.md', { devices, routes: table.join('\n') });
 }

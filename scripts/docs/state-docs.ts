@@ -1,4 +1,4 @@
-/** docs/8-reference/state-directory.md from the catalogue of the state directory. */
+/** docs/reference/state-directory.md from the catalogue of the state directory. */
 import {
   type Sharing,
   STATE_KINDS,
@@ -19,10 +19,10 @@ const INTRODUCTION = `# The state directory
 <!-- Generated from src/primitives/storage/state-records.ts by: npm run generate -->
 
 This page lists every record in the state directory, which is the folder \`.keyferry\` unless you name another with \`--home\`. A \`*\` in a path stands for a name
-that keyferry chooses. The column **with a database** applies to [computers that share a journal](../7-automate/several-machines.md).
+that keyferry chooses. The column **with a database** applies to [computers that share a journal](../automate/several-machines.md).
 
-[Keep the whole folder](../1-start/how-it-works.md#the-state-directory) until the old device is out of service. If it is lost, read
-[what to do without it](../1-start/troubleshooting.md#the-state-directory-is-lost-or-damaged).
+[Keep the whole folder](../start/how-it-works.md#the-state-directory) until the old device is out of service. If it is lost, read
+[what to do without it](../help/troubleshooting.md#the-state-directory-is-lost-or-damaged).
 
 | path | content | format | with a database | if the folder is copied | if the record is lost |
 |---|---|---|---|---|---|`;
@@ -33,6 +33,6 @@ function rowOf({ path, holds, format, version, shared, ifCopied, ifLost }: State
 }
 
 export const generateStateDocs = (): GeneratedFile => ({
-  path: 'docs/8-reference/state-directory.md',
+  path: 'docs/reference/state-directory.md',
   text: `${[INTRODUCTION, ...STATE_KINDS.map(stateRecord).map(rowOf)].join('\n')}\n`,
 });

@@ -1,7 +1,7 @@
 /**
  * Declares the everyday commands: their arguments, options and help. The work of each command is in the file with its
  * name in this folder. That file is loaded only when the command runs, so that `--help` stays fast.
- * signature-commands.ts and laboratory-commands.ts declare the other commands. docs/8-reference/command-line.md is
+ * signature-commands.ts and laboratory-commands.ts declare the other commands. docs/reference/command-line.md is
  * generated from all three.
  */
 import { type Command, Option } from 'commander';

@@ -1,4 +1,4 @@
-/** Advice for an Entrust nShield, which has no adapter of its own. docs/8-reference/pkcs11.md names the sources. */
+/** Advice for an Entrust nShield, which has no adapter of its own. docs/devices/pkcs11.md names the sources. */
 
 /** Tokens show the manufacturer "nCipher Corp. Ltd", also with firmware 13. */
 export const isNShield = ({ manufacturer }: { readonly manufacturer: string }): boolean =>

@@ -35,4 +35,4 @@ export const serialText = (serial: string): string => serial.replace(/^\0+/, '')
 
 /** For messages about two devices with the same constant number. */
 export const WAY_TO_TWO_DEVICES =
-  'Make sure that the entries lead to two tokens, that one has a key which the other lacks, and that no object looks the same on both. If this state directory has known the number without a tag, finish its runs and use a new one. See docs/8-reference/pkcs11.md#equal-serial-numbers';
+  'Make sure that the entries lead to two tokens, that one has a key which the other lacks, and that no object looks the same on both. If this state directory has known the number without a tag, finish its runs and use a new one. See docs/devices/pkcs11.md#equal-serial-numbers';

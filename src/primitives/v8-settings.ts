@@ -1,7 +1,7 @@
 /**
  * The two settings of V8 that keyferry changes in its own processes. The library changes none. Node.js advises care
  * with flags that are set while a program runs. These are safe, because V8 only reads them to choose the moment for
- * work that it does anyway. docs/benchmark.md has their cost and their gain.
+ * work that it does anyway. docs/reference/speed.md has their cost and their gain.
  */
 import { setFlagsFromString } from 'node:v8';
 

@@ -4,7 +4,7 @@ import { stepsIn, textOf } from '../manual/page.ts';
 import { type Fence, readFences } from '../support/repository/markdown.ts';
 import type { ApplicationFixture } from './fixture.ts';
 
-const PAGE = 'docs/3-replace/applications.md';
+const PAGE = 'docs/replace/applications.md';
 
 /** The headings of all sections with code. A test in this folder follows each of them. */
 const RECIPES = ['A CA with its CRLs', 'A self-signed certificate', 'DNSSEC', 'Java'] as const;

@@ -1,5 +1,5 @@
 /**
- * Tests that --json prints each field that docs/8-reference/command-line.md promises, and that each output goes to the
+ * Tests that --json prints each field that docs/reference/command-line.md promises, and that each output goes to the
  * right stream.
  */
 import { spawnSync } from 'node:child_process';

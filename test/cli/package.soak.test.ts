@@ -79,7 +79,7 @@ console.log(paused.state, summary.migrated, canGo, host() === before, inside, in
 
 test('strict TypeScript programs use the library, which leaves their process alone and lets it end', () => {
   const [, example = ''] =
-    /```ts\n(.*?)```/s.exec(readFileSync(join(REPOSITORY, 'docs/7-automate/library.md'), 'utf8')) ?? [];
+    /```ts\n(.*?)```/s.exec(readFileSync(join(REPOSITORY, 'docs/automate/library.md'), 'utf8')) ?? [];
   writeFileSync(join(dir, 'example.mts'), example);
   writeFileSync(join(dir, 'aborting.mts'), ABORTING);
   run(dir, `${tool('tsc')} --strict --module nodenext --target es2023 ${TYPES} example.mts aborting.mts`);
@@ -107,7 +107,7 @@ test('the example adapter, as a package of its own, has strict types, conforms, 
     `${tool('tsc')} --strict --allowJs --checkJs --noEmit --module nodenext --target es2023 ${TYPES} copy/adapter.js`,
   );
 
-  const guide = readFileSync(join(REPOSITORY, 'docs/7-automate/adapters.md'), 'utf8');
+  const guide = readFileSync(join(REPOSITORY, 'docs/automate/adapters.md'), 'utf8');
   const block = (language: string) => new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 's').exec(guide)?.[1] ?? '';
   writeFileSync(join(fixture, 'conform.mjs'), block('js'));
   const passed = run(fixture, 'node conform.mjs').match(/^passed /gm) ?? [];

@@ -12,7 +12,7 @@ import { Reader } from './reader.ts';
 const IS_UPDATING = process.env.KEYFERRY_UPDATE_MANUAL === '1';
 
 /** A page that links to this section begins in the folder that the section sets up. */
-const PRACTICE = { page: 'docs/1-start/how-it-works.md', link: 'how-it-works.md#the-practice-folder' };
+const PRACTICE = { page: 'docs/start/how-it-works.md', link: 'how-it-works.md#the-practice-folder' };
 
 async function enterPracticeFolder(reader: Reader): Promise<void> {
   for (const step of stepsOf(PRACTICE.page)) {

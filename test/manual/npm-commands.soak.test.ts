@@ -18,13 +18,13 @@ async function inClone(): Promise<Reader> {
 test('a package file and a git address install outside the clone, and run the demo and the example of the library', async () => {
   const reader = await inClone();
   const clone = reader.dir;
-  const printed = printedIn('docs/1-start/install.md').filter((command) => /^np[mx] /.test(command));
+  const printed = printedIn('docs/start/install.md').filter((command) => /^np[mx] /.test(command));
   await reader.do('npm ci', 'npm pack');
   reader.typesInstead.set('/srv/git/keyferry.git', clone);
   for (const [name, commands] of Object.entries({ file: printed.slice(0, 2), git: printed.slice(2) })) {
     await reader.do(`cd ${clone}/..`, `mkdir ${name}`, `cd ${name}`, `cp ${clone}/*.tgz .`);
     expect(await reader.do(...commands)).toContain('classic can go: none of its 24 objects needs it.');
-    reader.write('example.mjs', blockOf('docs/7-automate/library.md', 'ts'));
+    reader.write('example.mjs', blockOf('docs/automate/library.md', 'ts'));
     const example = await reader.do(
       'npx keyferry init --from pkcs11 --to pkcs11',
       'npx keyferry simulator fill source --count 2 --prefix payments- --nonextractable-share 0',
@@ -36,6 +36,6 @@ test('a package file and a git address install outside the clone, and run the de
 
 test('every case of the benchmark works', async () => {
   const reader = await inClone();
-  const [quick = ''] = printedIn('docs/benchmark.md').filter((command) => command.includes('--quick'));
+  const [quick = ''] = printedIn('docs/reference/speed.md').filter((command) => command.includes('--quick'));
   expect(await reader.do('npm ci', quick)).toMatch(/^network .*^start-up /ms);
 });

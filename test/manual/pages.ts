@@ -10,24 +10,24 @@ export const FIXTURES: PageFixtures = { ...WHOLE_JOB, ...TASKS, ...DEVICES, ...A
 
 /** CI runs the pages of the main jobs and of the devices. These are slow, and other tests have their commands. */
 export const ONLY_IN_SOAK: readonly string[] = [
-  'docs/2-move/plan.md',
-  'docs/2-move/teams.md',
-  'docs/3-replace/data-keys-in-a-database.md',
-  'docs/4-check/reports.md',
-  'docs/7-automate/library.md',
-  'docs/7-automate/playbooks.md',
-  'docs/7-automate/several-machines.md',
-  'docs/8-reference/cloudhsm.md',
-  'docs/8-reference/simulated-devices.md',
+  'docs/migrate/plan.md',
+  'docs/migrate/teams.md',
+  'docs/replace/data-keys.md',
+  'docs/finish/reports.md',
+  'docs/automate/library.md',
+  'docs/automate/playbooks.md',
+  'docs/automate/several-machines.md',
+  'docs/devices/cloudhsm.md',
+  'docs/devices/simulators.md',
 ];
 
 /** Maps each page that has other commands to the file that runs them. */
 export const RUN_ELSEWHERE: Readonly<Record<string, string>> = {
   'CONTRIBUTING.md': '.ci/run',
-  'docs/benchmark.md': 'test/manual/npm-commands.soak.test.ts',
+  'docs/reference/speed.md': 'test/manual/npm-commands.soak.test.ts',
   'scripts/release/README.md': 'test/release/archive.soak.test.ts',
-  'docs/1-start/install.md': 'test/release/archive.soak.test.ts',
-  'docs/1-start/devices-file.md': 'test/integration/device-hosts/host-recipes.soak.test.ts',
-  'docs/3-replace/applications.md': 'test/applications/recipe.ts',
-  'docs/7-automate/fleet.md': 'integrations/temporal/test/page.test.ts',
+  'docs/start/install.md': 'test/release/archive.soak.test.ts',
+  'docs/migrate/connect.md': 'test/integration/device-hosts/host-recipes.soak.test.ts',
+  'docs/replace/applications.md': 'test/applications/recipe.ts',
+  'docs/automate/fleet.md': 'integrations/temporal/test/page.test.ts',
 };

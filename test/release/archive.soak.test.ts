@@ -72,7 +72,7 @@ beforeAll(() => {
   mkdirSync(host);
   for (const name of [`${NAME}.tar.gz`, 'SHA256SUMS', 'SHA256SUMS.sig']) cpSync(join(release, name), join(host, name));
   cpSync(join(dir, 'release.pub'), join(host, 'release.pub'));
-  for (const command of commandsOf('docs/1-start/install.md').filter(({ output }) => output !== null))
+  for (const command of commandsOf('docs/start/install.md').filter(({ output }) => output !== null))
     type(host, command);
   renameSync(join(host, NAME), installed);
 }, 1_800_000);
@@ -205,7 +205,7 @@ test('the package files of the release install together, outside the clone', () 
   mkdirSync(site);
   for (const name of readdirSync(release).filter((each) => each.endsWith('.tgz')))
     cpSync(join(release, name), join(site, name));
-  const installing = commandsOf('docs/7-automate/fleet.md').find(({ command }) => command.startsWith('npm install'));
+  const installing = commandsOf('docs/automate/fleet.md').find(({ command }) => command.startsWith('npm install'));
   const screen = run(site, `${installing?.command} && npx keyferry demo --yes && npx keyferry-fleet --help`);
   expect(screen).toMatch(/classic can go: none of its 24 objects needs it.*worker/s);
 });

@@ -1,4 +1,4 @@
-/** The memory of a command follows from these bytes for each key, see docs/benchmark.md. */
+/** The memory of a command follows from these bytes for each key, see docs/reference/speed.md. */
 import { execFileSync } from 'node:child_process';
 import { beforeAll, expect, test } from 'vitest';
 import { supportProgram } from '../support/runner/support-program.ts';

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The command line of keyferry-fleet. docs/7-automate/fleet.md in the package keyferry is its manual. */
+/** The command line of keyferry-fleet. docs/automate/fleet.md in the package keyferry is its manual. */
 import type { Client } from '@temporalio/client';
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { EXIT, FleetError } from './fleet-error.ts';
@@ -16,7 +16,7 @@ const program = new Command('keyferry-fleet')
   .option('--connect-timeout <seconds>', 'how long one attempt to reach Temporal may take', positive, 5)
   .configureHelp({ showGlobalOptions: true })
   .showHelpAfterError('Nothing was changed. For the usage, add --help.')
-  .addHelpText('after', '\nTEMPORAL_ADDRESS names the server. See docs/7-automate/fleet.md in the package keyferry.')
+  .addHelpText('after', '\nTEMPORAL_ADDRESS names the server. See docs/automate/fleet.md in the package keyferry.')
   .exitOverride();
 
 const fleet = () => readFleet(program.opts<{ fleet: string }>().fleet);

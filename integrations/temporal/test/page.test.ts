@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/7-automate/fleet.md as they are printed, through the whole retirement, and compares their
+ * Runs the commands of docs/automate/fleet.md as they are printed, through the whole retirement, and compares their
  * output.
  */
 import { readFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { readFences } from '../../../test/support/repository/markdown.ts';
 import { DAY_MS, FleetFixture } from './support/fleet-fixture.ts';
 import { searchServer } from './support/history-search.ts';
 
-const fences = readFences(readFileSync(join(import.meta.dirname, '../../../docs/7-automate/fleet.md'), 'utf8'));
+const fences = readFences(readFileSync(join(import.meta.dirname, '../../../docs/automate/fleet.md'), 'utf8'));
 const textsOf = (language: string) => fences.filter((fence) => fence.language === language).map(({ text }) => text);
 const withoutTimes = (text: string): string => text.trim().replace(/\d{4}-\d\d-\d\dT\d\d:\d\dZ/g, 'TIME');
 

@@ -1,5 +1,5 @@
 /**
- * The adapter `keystore`: a PKCS#12, JKS, PEM or JWK file as a source of keys. docs/2-move/keystores.md describes it.
+ * The adapter `keystore`: a PKCS#12, JKS, PEM or JWK file as a source of keys. docs/devices/key-files.md describes it.
  */
 import { createPublicKey } from 'node:crypto';
 import type { Adapter } from '../../device/adapter.ts';

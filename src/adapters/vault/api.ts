@@ -170,7 +170,7 @@ export class Api {
       const right = path.endsWith('list=true') ? 'list' : { GET: 'read', POST: 'update', DELETE: 'delete' }[method];
       return this.fail('permission-missing', `the token lacks the right ${right} on ${bare}.`, {
         native,
-        hint: 'Add the right to a policy of the token. docs/2-move/vault.md has the smallest policies.',
+        hint: 'Add the right to a policy of the token. docs/devices/vault.md has the smallest policies.',
       });
     }
     if (status === 307)

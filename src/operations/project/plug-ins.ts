@@ -29,7 +29,7 @@ export async function importPlugIn(name: string, plugIn: PlugIn): Promise<Adapte
   } catch (error) {
     const cause = (error instanceof Error ? error.message : String(error)).replace(/\.$/, '');
     const hint = cause.includes("Cannot find package 'keyferry'")
-      ? 'Beside the devices file, make node_modules/keyferry a link to the installation; see docs/7-automate/adapters.md.'
+      ? 'Beside the devices file, make node_modules/keyferry a link to the installation; see docs/automate/adapters.md.'
       : 'Install it again, or ask its authors.';
     throw notLoaded(name, `failed while ${entry} was loaded: ${cause}`, hint);
   }

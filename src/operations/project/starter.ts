@@ -120,7 +120,7 @@ async function writeAnyPair(
   const devices = `# yaml-language-server: $schema=${packagedSchemas}devices.schema.json
 #
 # Simulated devices. Nothing real is used, and every plan, run and report says so. The settings of real devices are in
-# docs/8-reference/settings.md.
+# docs/reference/settings.md.
 devices:
 ${entry('source', from)}${entry('target', to)}`;
   await writeFiles(dir, withHosts(devices, hosts), migrationText('source', 'target'));

@@ -1,4 +1,4 @@
-/** Tells a change board how to back out of a migration. docs/2-move/run.md describes the same rules of a rollback. */
+/** Tells a change board how to back out of a migration. docs/migrate/run.md describes the same rules of a rollback. */
 
 import { isConverting } from '../../playbook/stages.ts';
 import { type MigrationPlan, mayExpose, type SavedStage } from '../../records/plans/migration-plan.ts';

@@ -29,7 +29,7 @@ const field = (value: unknown, name: string): string | null => {
 };
 
 /**
- * docs/8-reference/command-line.md lists these columns. Spreadsheets and scripts rely on them, so new ones come last.
+ * docs/reference/command-line.md lists these columns. Spreadsheets and scripts rely on them, so new ones come last.
  */
 export const REPORT_COLUMNS: CsvColumns<ReportRow> = {
   run: ({ run }) => run,

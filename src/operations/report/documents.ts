@@ -1,6 +1,6 @@
 /**
  * The documents that commands print with `--json`, and that the library returns. Fields may be added but never renamed,
- * because other programs read them. docs/8-reference/command-line.md says what they mean.
+ * because other programs read them. docs/reference/command-line.md says what they mean.
  */
 
 import type { Trial } from '../../device/trial.ts';
@@ -331,7 +331,7 @@ export interface ExplainedObject extends Readonly<Record<'label' | 'id' | 'kind'
   readonly needs: readonly ExplainedNeed[];
 }
 
-/** The answer of a person about particular keys. docs/8-reference/migration-file.md explains the kinds. */
+/** The answer of a person about particular keys. docs/reference/migration-file.md explains the kinds. */
 export interface Decision {
   readonly kind:
     | 'disposition'

@@ -10,12 +10,12 @@ export interface WordHelp {
   readonly page: string;
 }
 
-const TEAMS = '2-move/teams.md';
-const CHECK = '4-check/check.md';
-const KMS = '2-move/kms.md';
-const RETIRE = '5-retire/retire.md';
-const SUCCESSORS = '3-replace/successors.md';
-const FILES = '3-replace/re-encrypt.md';
+const TEAMS = 'migrate/teams.md';
+const CHECK = 'finish/check.md';
+const KMS = 'devices/kms.md';
+const RETIRE = 'finish/retire.md';
+const SUCCESSORS = 'replace/keys.md';
+const FILES = 'replace/files.md';
 
 const decision = (page: string, text: string, ...lines: readonly string[]): WordHelp => ({
   is: 'a column of the list of keys, which an entry under "decisions" can fill too',
@@ -123,12 +123,12 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'unused: All applications use the new device since 3 May, says the Payments team',
   ),
   'allow-lost': decision(
-    '8-reference/allow-lost.md',
+    'reference/allow-lost.md',
     'It accepts that a copy or successor differs from its old key in the named ways. The screen that asks for it names the words. The input allow_lost accepts them for all keys, and the words of both add up.',
     'allow-lost: sign, verify',
   ),
   extractable: decision(
-    '2-move/mechanisms.md',
+    'reference/mechanisms.md',
     'With false, nobody can ever export or read the copy of the key, except its escrow copy. With true, its copy or its successor is exportable. Without this decision, a copy between HSMs is like its key, and a successor is non-exportable. The input "extractable" says the same for all copies, but never for a successor.',
     'extractable: false',
   ),
@@ -165,7 +165,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'deks: deks.csv',
   ),
   inputs: field(
-    '8-reference/migration-file.md',
+    'reference/migration-file.md',
     'It has the settings that apply to all keys of the migration. A decision about a key takes precedence.',
     'inputs:',
     '  extractable: false',
@@ -191,7 +191,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'type: aes-256',
   ),
   domains: input(
-    '2-move/yubihsm.md',
+    'devices/yubihsm.md',
     'It names the domains of new keys on a YubiHSM. Every application in these domains can use the keys, and nobody can change that later.',
     'domains: "1,3"',
   ),
@@ -201,7 +201,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'without_csr: true',
   ),
   'without-certificates': input(
-    '2-move/mechanisms.md',
+    'reference/mechanisms.md',
     'Keys then move without their certificates, for a device that cannot store them. migrate keeps the certificates as files.',
     'without_certificates: true',
   ),

@@ -1,6 +1,6 @@
 /**
  * All error codes of keyferry: their meaning, exit code and scope, and what the operator should do next.
- * docs/errors.md is generated from this table.
+ * docs/reference/errors.md is generated from this table.
  */
 
 /**
@@ -12,7 +12,7 @@ export type ErrorScope = 'transient' | 'item' | 'run';
 export interface ErrorCodeSpec {
   readonly exitCode: 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8;
   readonly scope: ErrorScope;
-  /** One sentence for docs/errors.md. */
+  /** One sentence for docs/reference/errors.md. */
   readonly meaning: string;
   /** Tells the operator what to do next, starting with a verb. It is used if the error has no hint of its own. */
   readonly hint: string;

@@ -99,7 +99,7 @@ function encodedAs(bytes: Uint8Array): string | null {
   return `${name}${newline}: the text of ${length} bytes; decode it first (${decoderOf(text, form, bytes)})`;
 }
 
-const USE_KEYSTORE = 'import it with the adapter keystore (docs/2-move/keystores.md)';
+const USE_KEYSTORE = 'import it with the adapter keystore (docs/devices/key-files.md)';
 const PRIVATE_KEY = `a private key; ${USE_KEYSTORE}`;
 
 /** The beginnings of binary files with keys, in hex. */

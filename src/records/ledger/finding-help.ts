@@ -8,12 +8,12 @@ interface FindingHelp {
   readonly page: string;
 }
 
-const CHECK = 'docs/4-check/check.md';
-const FILES = 'docs/3-replace/re-encrypt.md';
-const KMS = 'docs/2-move/kms.md';
-const NAMES = 'docs/2-move/choose-keys.md#names-on-the-new-device';
-const OFFLINE = 'docs/6-offline/air-gap-and-backup.md';
-const SUCCESSORS = 'docs/3-replace/successors.md';
+const CHECK = 'docs/finish/check.md';
+const FILES = 'docs/replace/files.md';
+const KMS = 'docs/devices/kms.md';
+const NAMES = 'docs/migrate/choose-keys.md#names-on-the-new-device';
+const OFFLINE = 'docs/migrate/offline.md';
+const SUCCESSORS = 'docs/replace/keys.md';
 
 export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   same: {
@@ -54,7 +54,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'other-name': {
     text: 'A meta object of the old YubiHSM has a name that the new key or its certificate lacks. Set it through PKCS#11, or add `name` to the input `allow_lost`.',
-    page: 'docs/2-move/yubihsm.md#keys-that-were-made-through-pkcs11',
+    page: 'docs/devices/yubihsm.md#keys-that-were-made-through-pkcs11',
   },
   'lost-name': {
     text: 'The old device has this material under several names. Run `keyferry migrate`, which gives each name a copy.',
@@ -74,23 +74,23 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'lost-restriction': {
     text: 'The old key has a restriction, such as an end date, and its copy does not. Set it with the tool of the new device, or name it in the input `allow_lost`.',
-    page: 'docs/2-move/mechanisms.md#restrictions',
+    page: 'docs/reference/mechanisms.md#restrictions',
   },
   'lost-alias': {
     text: 'Applications find the old KMS key by an alias that its successor lacks. In AWS KMS, `keyferry migrate` adds every alias that is free. If no application needs the alias, add `name` to the input `allow_lost`.',
-    page: 'docs/2-move/kms.md#aws-kms-as-the-old-device',
+    page: 'docs/devices/kms.md#aws-kms-as-the-old-device',
   },
   'unset-limit': {
     text: 'The old Vault refuses this version of a key, and the new one does not. Run `keyferry migrate`, which raises `min_decryption_version` and `min_encryption_version` on the copy.',
-    page: 'docs/2-move/vault.md#limits-and-automatic-rotation',
+    page: 'docs/devices/vault.md#limits-and-automatic-rotation',
   },
   'unstarted-rotation': {
     text: 'The old key rotates automatically, and its copy must not do so while applications use the old Vault. When they have changed to the new one, run `keyferry migrate --cut-over`.',
-    page: 'docs/2-move/vault.md#limits-and-automatic-rotation',
+    page: 'docs/devices/vault.md#limits-and-automatic-rotation',
   },
   'lost-certificate': {
     text: 'The key has moved without one of its certificates. Run `keyferry migrate`, which stores the certificate, or writes it into a file if you allow that.',
-    page: 'docs/2-move/mechanisms.md#objects-besides-keys',
+    page: 'docs/reference/mechanisms.md#objects-besides-keys',
   },
   'not-comparable': {
     text: 'The new device has a key with the same name, but keyferry has no way to test whether it is the same key. The reason in the check says which key must get a use.',
@@ -98,7 +98,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   simulated: {
     text: 'Migrate the real key to a real device. Anybody who can read the folder of the simulator can read the key.',
-    page: 'docs/8-reference/simulated-devices.md',
+    page: 'docs/devices/simulators.md',
   },
   'lost-successor': {
     text: 'The successor is missing or unusable, or a different key has taken its name. Restore it, or generate another one and convert the original files again.',
@@ -178,23 +178,23 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   discarded: {
     text: 'The key has the disposition `destroy`, and nothing else needs it. `keyferry retire` takes it through all three steps.',
-    page: 'docs/8-reference/migration-file.md#decisions',
+    page: 'docs/reference/migration-file.md#decisions',
   },
   unreleased: {
     text: 'The disposition `destroy` waives only the copy. Convert the listed files of the key, or answer the questions that `keyferry migrate` asks about it.',
-    page: 'docs/8-reference/migration-file.md#decisions',
+    page: 'docs/reference/migration-file.md#decisions',
   },
   'stranded-data': {
     text: 'The decision to leave the key behind waives only its copy and the statements. Remove that decision, so that the key moves. If nobody needs the file, remove its row from the manifest instead.',
-    page: 'docs/4-check/check.md#leave-objects-behind',
+    page: 'docs/finish/check.md#leave-objects-behind',
   },
   'other-disposition': {
     text: 'The key has a copy although its disposition is `replace`, or a successor although it is `move`. keyferry deletes neither. Remove the disposition, or delete the new key if nothing uses it yet.',
-    page: 'docs/8-reference/migration-file.md#decisions',
+    page: 'docs/reference/migration-file.md#decisions',
   },
   'in-use': {
     text: 'The audit log shows a use since step 2 of the retirement, or another key has its name now. Stop the application, write a new statement `unused`, and take step 2 again.',
-    page: 'docs/5-retire/retire.md#the-audit-log-of-a-yubihsm',
+    page: 'docs/finish/retire.md#the-audit-log-of-a-yubihsm',
   },
   'unknown-needs': {
     text: 'Restore or correct `migration.yaml`. If a newer keyferry has written a record into the ledger, use that keyferry.',
@@ -202,7 +202,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   objected: {
     text: 'Settle the reason, and check again on the computer that objects.',
-    page: 'docs/7-automate/several-machines.md#what-one-computer-finds-holds-on-all',
+    page: 'docs/automate/several-machines.md#what-one-computer-finds-holds-on-all',
   },
   'only-here': {
     text: 'The object has neither a copy nor a successor. Run `keyferry migrate`, or leave it behind.',

@@ -1,7 +1,7 @@
 /**
  * The simulated CloudHSM cluster as its management tools see it: the types of the cluster, its nodes and their
  * sessions. Keys synchronise between the HSMs. Users, sharing, attribute changes and quorum values do not: each node
- * has its own. docs/8-reference/cloudhsm.md describes the real cluster. The consoles and the simulated `cloudhsm-cli`
+ * has its own. docs/devices/cloudhsm.md describes the real cluster. The consoles and the simulated `cloudhsm-cli`
  * use these interfaces. PKCS#11 callers use the module that `module()` returns. The state is stored on disk and shared
  * between processes.
  */

@@ -11,7 +11,7 @@ import type { ListeningServer } from '../../../src/simulators/listen.ts';
 import { type Answer, base64, WRAPPING_KEY, wrapFor } from '../../support/kms/kms-service-client.ts';
 import { answerProblems, operationOf } from '../../support/kms/kms-service-model.ts';
 
-/** Operations that are always refused, as docs/8-reference/simulated-devices.md describes. */
+/** Operations that are always refused, as docs/devices/simulators.md describes. */
 const ALWAYS_REFUSED = ['UpdatePrimaryRegion'];
 
 let service: KmsService;

@@ -16,7 +16,7 @@ const SIGNING = { KeySpec: 'ECC_NIST_P256', KeyUsage: 'SIGN_VERIFY' };
 
 /** Returns the permissions that the table of the manual adds for this task. */
 function furtherPermissions(task: string): readonly string[] {
-  const lines = readFileSync(join(REPOSITORY, 'docs/2-move/kms.md'), 'utf8').split('\n');
+  const lines = readFileSync(join(REPOSITORY, 'docs/devices/kms.md'), 'utf8').split('\n');
   return lines.find((line) => line.startsWith(`| \`${task}\` |`))?.match(/kms:\w+/g) ?? [];
 }
 

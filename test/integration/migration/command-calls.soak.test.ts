@@ -1,4 +1,4 @@
-/** Pins the figures of docs/benchmark.md, which a module in front of SoftHSM counts. */
+/** Pins the figures of docs/reference/speed.md, which a module in front of SoftHSM counts. */
 import { expect, test } from 'vitest';
 import { commandCallsCases } from '../../../bench/command-call-cases.ts';
 import { folderOfTest } from '../../support/runner/test-folders.ts';

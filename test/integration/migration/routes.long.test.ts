@@ -1,4 +1,4 @@
-/** Runs the cells of the table in docs/2-move/mechanisms.md on simulated devices. The soak tests run all of them. */
+/** Runs the cells of the table in docs/reference/mechanisms.md on simulated devices. The soak tests run all of them. */
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync } from 'node:fs';

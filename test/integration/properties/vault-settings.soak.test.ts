@@ -1,6 +1,6 @@
 /**
  * Moves a key for each row of the table of Vault's settings from a real server to each kind of target. keyferry has
- * only the policies of docs/2-move/vault.md. CI has one of the targets. CI has these protections in
+ * only the policies of docs/devices/vault.md. CI has one of the targets. CI has these protections in
  * cli/vault-later-settings and gate/needs-table.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';

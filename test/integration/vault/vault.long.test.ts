@@ -1,5 +1,5 @@
 /**
- * The adapter vault against a real server. keyferry has only the policies of docs/2-move/vault.md, and the tests are
+ * The adapter vault against a real server. keyferry has only the policies of docs/devices/vault.md, and the tests are
  * root.
  */
 import { execFileSync } from 'node:child_process';

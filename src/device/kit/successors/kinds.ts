@@ -36,7 +36,7 @@ export interface Described extends Pick<KeyRecord, 'type' | 'bits' | 'attributes
 /** Returns what is known about the old key, or the reason why this device cannot have its successor. */
 function replaceableKey({ name, serial }: Generator, { locator, record }: KeyRef): KeyRecord | string {
   if (locator.serial === serial && isConstantSerial(serial))
-    return `may be on ${name} itself, because both devices show the serial number ${serial}; see docs/8-reference/pkcs11.md#equal-serial-numbers`;
+    return `may be on ${name} itself, because both devices show the serial number ${serial}; see docs/devices/pkcs11.md#equal-serial-numbers`;
   if (locator.serial === serial)
     return `is on ${name} itself, where two keys with the same name could not be told apart; choose another device`;
   if (record?.versionOf !== undefined) return `is a later version of ${record.versionOf}, and shares its successor`;

@@ -15,7 +15,7 @@ export class WorkbookError extends Error {
   }
 }
 
-/** A small file can unpack to gigabytes. docs/8-reference/limits.md states these limits. */
+/** A small file can unpack to gigabytes. docs/reference/limits.md states these limits. */
 export const LIMITS = {
   'unpacked bytes': 256 * 2 ** 20,
   cells: 3_000_000,
