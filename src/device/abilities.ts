@@ -5,6 +5,7 @@
 
 import type { Fingerprint } from '../primitives/keys/fingerprint.ts';
 import type { KeyClass, KeyRecord, KeyRef, Locator } from '../primitives/keys/key-record.ts';
+import type { KeyKind } from '../primitives/keys/service-wraps.ts';
 import type { CreationRecord } from './action-call.ts';
 import type { OtherObject } from './other-object.ts';
 import type { SiteAnswer } from './receipts.ts';
@@ -34,8 +35,11 @@ export type Abilities = TestsLimits &
 interface TestsLimits {
   /** True if triple-DES keys decrypt on the device, but do not encrypt. Leaves nothing on the device. */
   onlyDecryptsTripleDes?(): Promise<boolean>;
-  /** True if the device appends zero bytes to private keys when it wraps them. Leaves nothing on the device. */
-  padsPrivateKeys?(): Promise<boolean>;
+  /**
+   * Says why the device is not known to wrap such keys as a key service takes them, or returns null. Leaves nothing on
+   * the device. Absent: the mechanisms in its description decide.
+   */
+  whyNoServiceSource?(kind: KeyKind): Promise<string | null>;
 }
 
 /** Helps `check` to see everything that would be lost with the device. */

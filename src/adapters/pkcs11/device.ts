@@ -74,9 +74,10 @@ import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey, withAnyHash } from './operations/fingerprints.ts';
 import { pairingOf, twinsOf } from './operations/pair-proof.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
+import { whyNoServiceSource } from './probes/service-source.ts';
+import type { KeyKind } from '../../primitives/keys/service-wraps.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
 import { dropRefusedAttributes } from './probes/optional-attributes.ts';
-import { padsPrivateKeys } from './probes/private-key-probe.ts';
 import { blockingRefused } from './probes/refused-previews.ts';
 import { type RouteTrials, trialsOf } from './probes/route-trial.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
@@ -391,8 +392,8 @@ export class Pkcs11Device
     return await this.#token.guard('reading', 'test triple DES', () => onlyDecryptsTripleDes(this.#token));
   }
 
-  async padsPrivateKeys(): Promise<boolean> {
-    return await this.#token.guard('reading', 'test how it wraps private keys', () => padsPrivateKeys(this.#token));
+  async whyNoServiceSource(kind: KeyKind): Promise<string | null> {
+    return await this.#token.guard('reading', 'test how it wraps keys', () => whyNoServiceSource(this.#token, kind));
   }
 
   async repeatedCertificates(): Promise<readonly StoredCertificate[]> {

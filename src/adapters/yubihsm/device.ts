@@ -50,7 +50,8 @@ import { locate, refOf } from './objects/locate.ts';
 import { forgetMetaObjects, metaObjectMarker, nameReader } from './objects/meta-objects.ts';
 import { logProblem } from './objects/request-checks.ts';
 import { LogWatch } from './objects/usage-log.ts';
-import { routesOn } from './objects/wrap-routes.ts';
+import { routeProblem, routesOn } from './objects/wrap-routes.ts';
+import type { KeyKind } from '../../primitives/keys/service-wraps.ts';
 import { ALGORITHM } from './wire/algorithms.ts';
 import { ALL_DOMAINS, domainsText, OBJECT_TYPE } from './wire/objects.ts';
 import type { YubiHsm } from './yubihsm.ts';
@@ -144,6 +145,14 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
       ...objects,
       { kind: 'hidden', id: '', label: labelHex('hidden domains'), name, digest: null, owners: [], parts },
     ];
+  }
+
+  /** AES keys reach a key service through this computer. The rights of the login do not count, because they can change. */
+  async whyNoServiceSource(kind: KeyKind): Promise<string | null> {
+    const hsm = this.#hsm;
+    if (kind.class === 'secret' && kind.type !== 'aes') return `${hsm.name} exports HMAC keys only to another YubiHSM`;
+    const hasRsaWrap = routeProblem(hsm, 'rsa-aes-kwp-sha256', 'wrap') === null;
+    return hasRsaWrap ? null : `${hsm.name} exports no keys under RSA, which needs firmware 2.4`;
   }
 
   async surroundings(): Promise<Surroundings> {

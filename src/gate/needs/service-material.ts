@@ -13,7 +13,7 @@ import {
   type Import,
   importOf,
   isImportedByThisRun,
-  whyNoSourceOfPairs,
+  whyNoSource,
 } from '../substitutes/service-imports.ts';
 import { hasCopyOnHsm } from '../substitutes/substitute.ts';
 
@@ -29,8 +29,8 @@ export async function serviceMaterial(key: KeyAtRisk): Promise<Answer> {
   if (backup !== undefined) return met(stays.triedBackup(backup));
   if (!context.mayUseKeys) return hasRecordedCopy(key) ? met(stays.leftToRun()) : stillNeeded(key, imported);
   let obstacle: string | undefined;
-  for await (const { holder } of exportableCopies(key)) {
-    const why = old.record.class === 'private' ? await whyNoSourceOfPairs(holder, imported.service) : null;
+  for await (const { holder, record } of exportableCopies(key)) {
+    const why = await whyNoSource(holder, record, imported.service);
     if (why === null)
       return met(stays.seen(holder, `an exportable copy, from which ${imported.service} can get it again`));
     obstacle ??= why;

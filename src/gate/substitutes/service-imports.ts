@@ -3,8 +3,10 @@
  * Two needs ask for them, so each answer is kept as long as its question lives.
  */
 
-import type { BoundDevice } from '../../device/adapter.ts';
+import { type BoundDevice, isKind } from '../../device/adapter.ts';
 import { conventionsOf } from '../../device/conventions.ts';
+import type { KeyRecord } from '../../primitives/keys/key-record.ts';
+import { serviceWrapsFor } from '../../primitives/keys/service-wraps.ts';
 import { FINDINGS } from '../../records/ledger/findings.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
 import type { KeyAtRisk } from '../at-risk.ts';
@@ -104,11 +106,22 @@ export async function* exportableCopies(key: KeyAtRisk): AsyncIterable<Copy> {
   for await (const copy of copiesOf(key.search, key.substitute)) if (copy.record.exportable) yield copy;
 }
 
-/** Says why the service may not import key pairs from this device again, with the remedy, or returns null. */
-export async function whyNoSourceOfPairs({ device, settings }: BoundDevice, service: string): Promise<string | null> {
-  if ((await device.padsPrivateKeys?.()) !== true) return null;
-  return (
-    `${settings.name} appends zero bytes to private keys when it wraps them, so ${service} may refuse to import ` +
-    'the key from there again; name an HSM that appends none under "escrow" in the migration'
-  );
+/** Says why the service may not get such a key from this device again, with the remedy, or returns null. */
+export async function whyNoSource(holder: BoundDevice, key: KeyRecord, service: string): Promise<string | null> {
+  const obstacle = await obstacleOn(holder, key);
+  return obstacle === null
+    ? null
+    : `${obstacle}, so ${service} may not be able to import the key from there again; name another HSM under "escrow" in the migration`;
+}
+
+async function obstacleOn({ device, settings, description }: BoundDevice, key: KeyRecord): Promise<string | null> {
+  if (!isKind(settings, 'key-source')) return `${settings.name} wraps no keys`;
+  // The public key of the service is not trusted.
+  if (key.attributes.wrapWithTrusted === true)
+    return `only a trusted wrapping key may wrap the key on ${settings.name}`;
+  const kind = { class: key.class, type: key.type, ...(key.curve && { curve: key.curve }) };
+  if (device.whyNoServiceSource !== undefined) return await device.whyNoServiceSource(kind);
+  const names = serviceWrapsFor(kind);
+  const hasMechanism = names.some((name) => description.capabilities.wrap.includes(name));
+  return hasMechanism ? null : `${settings.name} does not wrap keys with ${names.join(' or ')}`;
 }

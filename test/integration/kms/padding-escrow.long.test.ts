@@ -7,7 +7,7 @@ import { folderOfTest } from '../../support/runner/test-folders.ts';
 
 const KMS = `, ${JSON.stringify({ 'wrapping-keys': 2, quotas: NO_QUOTAS, ...SETTLED_AT_ONCE }).slice(1, -1)}`;
 const INPUTS = 'inputs: { wrapping_bits: 2048, elsewhere: none }';
-const PADS = /soft appends zero bytes to private keys.*name an HSM that appends none under .?"escrow/;
+const PADS = /soft appends zero bytes to private keys.*name another HSM under .?"escrow/;
 
 test('neither the plan nor the check accepts SoftHSM as the escrow of a key pair, and their remedy works', async () => {
   const { module, pin, conf } = makeSoftHsmToken({ dir: folderOfTest(), label: 'soft' });

@@ -14,16 +14,21 @@ interface HmacKey {
   readonly bytes: number;
   readonly keyType?: number;
   readonly isExportable?: boolean;
+  readonly value?: Uint8Array;
 }
 
 const USES = { SIGN: true, VERIFY: true, ENCRYPT: false, DECRYPT: false, WRAP: false, UNWRAP: false, DERIVE: false };
 
-export async function withHmacKeys(keys: readonly HmacKey[], target = KMS_TARGET): Promise<MigrationFixture> {
-  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + target + simulated('spare', 'pkcs11'));
+export async function withHmacKeys(
+  keys: readonly HmacKey[],
+  target = KMS_TARGET,
+  spare = simulated('spare', 'pkcs11'),
+): Promise<MigrationFixture> {
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + target + spare);
   await fixture.labels('source');
-  for (const { label, bytes, keyType = CKK.GENERIC_SECRET, isExportable = true } of keys) {
+  for (const { label, bytes, keyType = CKK.GENERIC_SECRET, isExportable = true, value = randomBytes(bytes) } of keys) {
     const name = { TOKEN: true, LABEL: label, ID: Buffer.from(label) };
-    const secret = { CLASS: CKO.SECRET_KEY, KEY_TYPE: keyType, VALUE: randomBytes(bytes) };
+    const secret = { CLASS: CKO.SECRET_KEY, KEY_TYPE: keyType, VALUE: value };
     const attributes = template({ ...name, ...USES, ...secret, SENSITIVE: true, EXTRACTABLE: isExportable });
     await inHsm(join(fixture.dir, 'simulated/source'), ({ module, session }) =>
       module.C_CreateObject(session, attributes),

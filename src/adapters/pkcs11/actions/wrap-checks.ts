@@ -70,7 +70,7 @@ async function exportRefusal(token: Token, payload: KeyFacts, wrapping: KeyFacts
 export async function privateKeyRefusal(
   token: Token,
   wrap: ResolvedWrap,
-  payload: KeyFacts,
+  payload: Pick<KeyFacts, 'class' | 'type' | 'curve'>,
   isPlanned = false,
 ): Promise<Refusal | null> {
   if (payload.class !== 'private' || wrap.kind === 'fallback') return null;

@@ -20,7 +20,7 @@ import { wrapBy } from '../operations/hybrid-wrap.ts';
 import type { Token } from '../token.ts';
 import { Answers } from '../token-cache.ts';
 import { importProbeKey } from './session-objects.ts';
-import { openProbe, resolveWrapMechanisms } from './wrap-probe.ts';
+import { openProbe } from './wrap-probe.ts';
 
 /**
  * padded: the result is PKCS#8 with zero bytes at the end, up to a multiple of 8 (SoftHSM 2.6.1). Strict DER readers
@@ -34,19 +34,6 @@ const VERDICTS = new Answers<PrivateKeyVerdict>();
 /** Rejects with a KeyferryError if the device gives an ephemeral key other attributes than requested. */
 export function privateKeyVerdict(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdict> {
   return VERDICTS.get(token, wrap.name, () => probe(token, wrap));
-}
-
-const RSA_AES_WRAPS = new Answers<ResolvedWrap | undefined>();
-
-/** Tests the RSA-AES key wrap, because a key service takes every type of private key with it. */
-export async function padsPrivateKeys(token: Token): Promise<boolean> {
-  const among = (wraps: ReadonlyMap<string, ResolvedWrap>): ResolvedWrap | undefined =>
-    [...wraps.values()].find(({ kind }) => kind === 'rsa-aes-kwp');
-  // A command may not need this mechanism, so token.abilities.wrap may lack it.
-  const wrap =
-    among(token.abilities.wrap) ??
-    (await RSA_AES_WRAPS.get(token, 'wrap', async () => among((await resolveWrapMechanisms(token)).wrap)));
-  return wrap !== undefined && (await privateKeyVerdict(token, wrap)) === 'padded';
 }
 
 async function probe(token: Token, wrap: ResolvedWrap): Promise<PrivateKeyVerdict> {

@@ -1,9 +1,9 @@
 /** The stage `escrow` gives a second device an exportable copy of each key, before the key moves. */
 import { type BoundDevice, type DeviceSettings, isKind } from '../../../device/adapter.ts';
-import { whyNoSourceOfPairs } from '../../../gate/substitutes/service-imports.ts';
+import { whyNoSource } from '../../../gate/substitutes/service-imports.ts';
 import type { Pin } from '../../../plan/saved/pin.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { locatorIn } from '../../../primitives/keys/key-record.ts';
+import { type KeyRecord } from '../../../primitives/keys/key-record.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import type { KeyList } from '../../../records/plans/key-list.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
@@ -34,35 +34,42 @@ export async function requireEscrowDevice({ caller, migration, options }: Work, 
   if (old !== undefined) refuseSwappedDevices(ledger, old, [...devices.values()]);
 }
 
-/** Blocks the key pairs if the key service may not import them from the escrow device again. */
-async function holdOfPairs(
-  devices: ReadonlyMap<string, BoundDevice>,
-  escrow: string,
+const kindOf = (key: KeyRecord): string => [key.class, key.type, key.curve, key.attributes.wrapWithTrusted].join();
+
+/** Blocks the keys that the key service may not be able to import from the escrow device again. */
+async function holdOf(
+  holder: BoundDevice | undefined,
+  samples: readonly KeyRecord[],
   service: string,
 ): Promise<Pin['objection'] | undefined> {
-  const holder = [...devices.values()].find(({ settings }) => settings.name === escrow);
-  const reason = holder === undefined ? null : await whyNoSourceOfPairs(holder, service);
-  if (reason === null) return undefined;
-  return ({ action, source }) =>
-    action === 'move' && source.kind === 'key' && source.record.class === 'private'
-      ? { action: 'block', reason }
-      : null;
+  if (holder === undefined) return undefined;
+  const reasons = new Map<string, string | null>();
+  for (const key of samples) reasons.set(kindOf(key), await whyNoSource(holder, key, service));
+  return ({ action, source }) => {
+    const reason = action === 'move' && source.kind === 'key' ? reasons.get(kindOf(source.record)) : null;
+    return reason == null ? null : { action: 'block', reason };
+  };
 }
 
 export async function escrowStage(
   work: Work & { readonly to: DeviceSettings },
   device: string,
+  keys: readonly KeyRecord[],
   keyList: KeyList,
 ): Promise<Stage> {
-  const hasPairs =
-    !('found' in keyList) || [...keyList.found.keys()].some((name) => locatorIn(name).class === 'private');
-  const isAtRisk = hasPairs && work.to.conventions?.mayLoseImports === true;
+  const samples = [...new Map(keys.filter((key) => key.class !== 'public').map((key) => [kindOf(key), key])).values()];
+  const holdOn: Stage['holdOn'] = (devices) =>
+    holdOf(
+      [...devices.values()].find(({ settings }) => settings.name === device),
+      samples,
+      work.to.name,
+    );
   return {
     name: 'escrow',
     playbook: await playbookOf(work, 'escrow'),
     keyList,
     device,
-    holdOn: isAtRisk ? (devices) => holdOfPairs(devices, device, work.to.name) : undefined,
+    holdOn: work.to.conventions?.mayLoseImports === true ? holdOn : undefined,
     input: { extractable: 'true' },
     note: `The copies on the escrow device ${device} are exportable, so that the material can be imported again. Guard that device as you guard ${work.migration.from}.`,
   };

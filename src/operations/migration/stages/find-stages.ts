@@ -256,7 +256,7 @@ export async function keyStages(
         : (routes.get(key)?.kind ?? 'move') === 'move';
     const moving = chosen.filter((key) => key.record.exportable && isMoving(key));
     const records = moving.map(({ record }) => record).filter(({ locator }) => ledger.isCounted(locator));
-    if (records.length > 0) stages.push(await escrowStage(work, escrow, decidedKeys(work, records, listed)));
+    if (records.length > 0) stages.push(await escrowStage(work, escrow, records, decidedKeys(work, records, listed)));
   }
   const groups = groupBy(chosen, (key) => routes.get(key)?.playbook);
   for (const shipped of [
