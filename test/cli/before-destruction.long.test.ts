@@ -42,7 +42,7 @@ test('step 3 of a second wave writes its own texts while the first wave waits fo
   const next = [];
   for (const wave of ['1', '2'])
     next.push(
-      /Next: keyferry approve \S+/.exec(
+      /Next: keyferry retire --step 3 --wave \S+/.exec(
         await screenOf(fixture, 'retire', '--step', '3', '--wave', wave, '--skip-wait', '--yes'),
       )?.[0],
     );

@@ -72,8 +72,6 @@ class Newcomer {
       const [, creation] = /create one: openssl (.*)/.exec(screen) ?? [];
       if (creation !== undefined) execFileSync('openssl', creation.split(' '), { cwd: this.fixture.dir });
       await act(screen);
-      // The approvers have signed by now.
-      if (next.startsWith('approve')) next = /have signed, go on with: keyferry (.*)/.exec(screen)?.[1] ?? '';
     }
     await this.expectAgreement(next, ['survey', 'plan']);
     expect(await this.type('check')).toMatch(/^\w+ can go: /);

@@ -45,7 +45,7 @@ soakTest('the plan of a pilot names what its own keys will ask for, and its file
   fixture.describe('keys: keys.csv\napproval: { quorum: 2 }');
   const plan = await fixture.json<MigrationDocument>(0, 'migrate', '--wave', 'pilot', '--out', 'pilot.plan');
   expect(kindsOf(plan)).toEqual(['signatures', 'certificates', 'data', 'trust', 'destruction']);
-  expect(plan.next).toBe('keyferry approve pilot.plan');
+  expect(plan.next).toBe('keyferry migrate pilot.plan');
   const shown = await screenOf(fixture, 'plan', 'show', 'pilot.plan');
   const page = await screenOf(fixture, 'plan', 'show', 'pilot.plan', '--format', 'html');
   for (const { text } of plan.openWork ?? [])

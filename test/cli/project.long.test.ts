@@ -56,7 +56,7 @@ test('a plan file is named while it has work, and the rest needs a new plan', as
   await fixture.json(0, 'migrate', '--wave', '1', '--out', 'friday.plan');
   const screen = async (...args: string[]): Promise<string> =>
     (await fixture.keyferry('migrate', 'friday.plan', '--yes', ...args)).stdout;
-  expect(await screen()).toMatch(/admin2.txt\n {2}Next: keyferry approve friday.plan\n$/);
+  expect(await screen()).toMatch(/admin2.txt\n.*\n {2}Next: keyferry migrate friday.plan\n$/);
   expect((await fixture.keyferry('approval-request')).stdout).toContain('Next: keyferry approve friday.plan');
   await fixture.sign('friday.plan');
   for (const [given, due] of [

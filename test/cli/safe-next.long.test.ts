@@ -179,7 +179,7 @@ soakTest('operator, approvers and auditors read of an unanswered CSR, and a stat
   await atDay(31, async () => {
     const { stdout } = await fixture.keyferry('retire', '--step', '3', '--yes');
     expect(stdout).toContain(UNANSWERED);
-    expect(stdout).toContain('Next: keyferry approve ');
+    expect(stdout).toContain('Next: keyferry retire --step 3');
     const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request');
     expect(readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8')).toContain(UNANSWERED);
   });
@@ -203,7 +203,7 @@ soakTest('the signers of a plan read its stages in short lines', async () => {
   const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));
   await fixture.fill('app-', 1);
   fixture.describe('escrow: spare\napproval: { quorum: 2 }');
-  expect((await fixture.keyferry('migrate', '--out=-a.plan')).stdout).toContain('approve ./-a.plan');
+  expect((await fixture.keyferry('migrate', '--out=-a.plan')).stdout).toContain('migrate ./-a.plan');
   const { requests } = await fixture.json<{ requests: { file: string }[] }>(0, 'approval-request', './-a.plan');
   const text = readFileSync(resolve(fixture.dir, requests[0]?.file ?? ''), 'utf8');
   expect(text).toContain('- Stage 1: 1 key will be copied to spare for safekeeping. These copies stay exportable.\n');

@@ -1,5 +1,5 @@
-/** A round of signatures takes three commands: the one that stops, `approve`, and the one that goes on. */
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+/** A round of signatures takes two commands: the one that stops, and the one that takes the signatures and goes on. */
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
@@ -30,9 +30,9 @@ class Office extends MigrationFixture {
   }
 
   /** Both approvers sign the texts that the screen names. Returns the screen of the command that it suggests. */
-  async signRound(screen: string): Promise<string> {
+  async signRound(screen: string, code = 0): Promise<string> {
     for (const name of ['admin1', 'admin2']) this.signIn(folderOn(screen), name);
-    return await this.type(0, nextOn(screen));
+    return await this.type(code, nextOn(screen));
   }
 
   textOn(screen: string): string {
@@ -51,17 +51,21 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
   async function begin() {
     const office = await Office.withWaves();
     const screen = await office.type(code, command);
-    return { office, screen, folder: folderOn(screen), approve: nextOn(screen) };
+    return { office, screen, folder: folderOn(screen), approve: 'approve' };
   }
 
-  test('takes three commands, and its text names the wave and what cannot be undone', async () => {
+  test('takes two commands, and its text names the wave and what cannot be undone', async () => {
     const { office, screen, folder } = await begin();
     expect(readdirSync(join(office.dir, folder))).toEqual(['admin1.txt', 'admin2.txt']);
     expect(office.textOn(screen)).toMatch(/leave, wave pilot.* 1 (key|of 1) will move/);
     expect(office.textOn(screen)).toContain('Cannot be undone: The copy of 1 key can never be exported again.');
     expect(office.textOn(screen)).not.toMatch(/report-certificates|-i extractable/);
     expect(nextOn(await office.type(0, 'survey'))).toBe(nextOn(screen));
-    await office.type(0, nextOn(await office.signRound(screen)));
+    office.signIn(folder, 'admin1');
+    office.signIn(folder, 'admin2', 'admin1');
+    const partly = await office.type(4, nextOn(screen));
+    expect(partly).toMatch(/admin2.sig: The approval of admin2 was refused.*admin1 has signed/s);
+    expect(await office.signRound(partly)).toContain('Recorded: admin2');
     expect(await office.labels('target')).toEqual(['app-0001']);
   });
 
@@ -117,7 +121,7 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
     expect(folderOn(screen)).not.toBe(folder);
     copyFileSync(join(office.dir, folder, 'admin1.sig'), join(office.dir, folderOn(screen), 'admin1.sig'));
     expect(await office.type(2, approve)).toMatch(/refused: .*expired/);
-    await office.type(0, nextOn(await office.signRound(screen)));
+    await office.signRound(screen);
   });
 
   soakTest('accepts the texts of approval-request, and single signatures', async () => {
@@ -144,14 +148,29 @@ describe.each(everyNth(2, STARTS))('the round for $subject', ({ code, command, d
 test('the second wave has its own plan and folder, and takes no signature of the first', async () => {
   const office = await Office.withWaves();
   const first = await office.type(0, nextOn(await office.type(0, 'migrate --dry-run')));
-  const next = nextOn(await office.type(0, nextOn(await office.signRound(first))));
+  const next = nextOn(await office.signRound(first));
   expect(next).toBe('migrate --wave 1 --out 1.plan');
   const second = await office.type(0, next);
   expect(await office.type(4, 'approve')).toContain('2 approvers must sign');
   expect(await office.type(2, `approve ${folderOn(first)}`)).toContain('it matches no request to admin1 for this plan');
   expect(await office.type(4, 'migrate 1.plan')).toContain(folderOn(second));
-  await office.type(0, nextOn(await office.signRound(second)));
+  await office.signRound(second);
   expect(await office.labels('target')).toEqual(['app-0001', 'app-0002', 'app-0003']);
+});
+
+test('a wave keeps its letters in its files and texts, and a round keeps the folder that it has', async () => {
+  const office = await Office.withWaves();
+  office.write('keys.csv', 'label,wave\napp-0001,Étape\napp-0002,Étape\napp-0003,Étape\n');
+  const next = nextOn(await office.type(0, 'migrate --dry-run'))?.replaceAll("'", '');
+  expect(next).toBe('migrate --wave Étape --out Étape.plan');
+  const screen = (await office.type(0, next)).replaceAll("'", '');
+  expect(office.textOn(screen)).toContain('wave Étape');
+  const folder = folderOn(screen);
+  for (const name of ['admin1', 'admin2']) office.signIn(folder, name);
+  renameSync(join(office.dir, folder), join(office.dir, folder.replace('/É', '/-')));
+  await office.type(0, 'migrate Étape.plan');
+  await office.type(0, 'evidence --all --key admin1.key --out evidence');
+  expect(await office.type(0, 'evidence verify evidence --key admin1.pem')).toMatch(/with \d valid approvals/);
 });
 
 soakTest('approval-request still gives a plan the days that people ask for', async () => {
@@ -198,7 +217,7 @@ soakGroup('the signed plan of a wave', () => {
     for (const wave of [2, 1]) {
       const screen = await office.type(0, `migrate --wave ${wave} --out ${wave}.plan`);
       expect(office.textOn(screen)).toMatch(/The certificates of \d successors? are still to be issued/);
-      expect(nextOn(await office.type(4, nextOn(await office.signRound(screen))))).toBe(`migrate ${wave}.plan`);
+      expect(nextOn(await office.signRound(screen, 4))).toBe(`migrate ${wave}.plan`);
     }
     expect(nextOn(await office.type(0, 'overview'))).toBe('migrate 1.plan');
     const task = expect.objectContaining({ what: 'certificates', command: 'keyferry migrate 1.plan' });
@@ -240,11 +259,18 @@ decisions:
   expect(office.textOn(plan)).toContain('- For 2 keys ("app-0001", "app-0002"): allow-lost: wrap -');
   expect(office.textOn(plan)).toContain('- For 1 key ("tmp-0001"): destroy, decided by Security: tests -');
   expect(await office.type(0, 'plan show 1.plan --format html')).toContain('gets no copy, and retire destroys it');
-  await office.type(0, nextOn(await office.signRound(plan)));
+  await office.signRound(plan);
 
   const waiting = await office.type(4, 'retire --step 1');
   const text = office.textOn(waiting);
-  expect(await office.signRound(waiting)).toContain('Approved: all steps of this run, by ');
+  for (const name of ['admin1', 'admin2']) office.signIn(folderOn(waiting), name);
+  await office.keyferry('retire', '--step', '1', '--dry-run');
+  // Neither the dry run nor the unanswered question records the signatures, so the command asks each time.
+  for (const _time of [1, 2]) {
+    const { code, stderr } = await office.keyferry('retire', '--step', '1');
+    expect([code, stderr]).toEqual([2, expect.stringContaining('The approvers have signed.')]);
+  }
+  expect(await office.signRound(waiting)).toContain('Recorded: admin1, admin2');
   expect(text).toContain('migration: leave, wave 1, stage retire-1');
   expect(text).toMatch(
     /WITHOUT ANY COPY OR SUCCESSOR: [^-]* 2 keys [^-]*- For 2 keys \("tmp-0001", "tmp-0002"\): destroy/,
@@ -260,5 +286,5 @@ test('nobody is asked to sign a plan while a question keeps keys out of it', asy
   expect([nextOn(screen), existsSync(join(office.dir, 'to-sign'))]).toEqual(['migrate --out all.plan --force', false]);
   office.describe('approval: { quorum: 2 }\ninputs: { domains: "1" }');
   expect(nextOn(await office.type(0, 'survey'))).toBe('migrate --out migration.plan');
-  expect(nextOn(await office.type(0, nextOn(screen)))).toBe('approve all.plan');
+  expect(nextOn(await office.type(0, nextOn(screen)))).toBe('migrate all.plan');
 });

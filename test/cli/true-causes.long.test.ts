@@ -98,7 +98,7 @@ soakTest('signatures are asked for with their next command, and only for a plan 
   expect(await screenOf(fixture, 'migrate --yes')).toContain('\n\n  approver-3: { public-key: approver-3.pem }\n\n');
 
   fixture.describe(`approval: { quorum: 2 }\n${STATED}`);
-  expect((await fixture.migrate(0, '--out', 'a.plan')).next).toBe('keyferry approve a.plan');
+  expect((await fixture.migrate(0, '--out', 'a.plan')).next).toBe('keyferry migrate a.plan');
   const { requests } = await fixture.json<{ requests: Record<'approver' | 'file', string>[] }>(
     0,
     'approval-request',

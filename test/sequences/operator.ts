@@ -17,6 +17,7 @@
  */
 
 import { resolve } from 'node:path';
+import type { MigrationDocument } from '../../src/operations/report/documents.ts';
 import type { Said } from '../support/cli/cli-in-process.ts';
 import { offeredWords } from '../support/migration/accepted-results.ts';
 import { certify } from './certificates.ts';
@@ -68,7 +69,7 @@ export class Operator {
     } else if (verb === 'next') {
       const home = subject === 'receiver' ? receivingHome(fixture) : 'home';
       const next = await this.suggestion(home);
-      if (next !== null) await this.type(home, next);
+      if (next !== null) await this.follow(home, next);
     } else throw new Error(`The search does not know the step "${step}".`);
   }
 
@@ -76,6 +77,16 @@ export class Operator {
   async suggestion(home: Home): Promise<readonly string[] | null> {
     const { next } = (await this.#referee.keyferry(home, ['overview', '--json'])).json;
     return typeof next === 'string' ? wordsOf(next.replaceAll('says NAME', 'says Operations')).slice(1) : null;
+  }
+
+  /** Types a suggested command. If `migrate` or `retire` lacks signatures, the approvers sign for the next one. */
+  async follow(home: Home, args: readonly string[]): Promise<void> {
+    const [command = '', plan = ''] = args;
+    if (!['migrate', 'retire'].includes(command)) return void (await this.type(home, args));
+    const { json } = await this.type(home, [...args, '--json'], { isApproved: false });
+    const { runs = [], waitingFor = [] } = json as Partial<MigrationDocument>;
+    if (waitingFor.some(({ what }) => what === 'signatures'))
+      await this.sign(home, runs.find(({ state }) => state === 'waiting')?.run ?? plan);
   }
 
   /** Types a command, says yes to its question, and gets the certificates and approvals that it needs. */

@@ -16,7 +16,7 @@ export async function finishJob(referee: Referee, operator: Operator): Promise<v
       fixture.history.now += 31 * DAY_MS;
       await operator.type('home', ['run', ...args]);
     } else if (command === 'survey') await followSurvey(referee, operator, args);
-    else if (next !== null) await operator.type('home', next);
+    else if (next !== null) await operator.follow('home', next);
     // The overview knows no key before the first run of the job.
     else if (count === 0) await operator.perform(fixture.theme.recipe[0] ?? '');
     else break;

@@ -51,6 +51,7 @@ import {
   type Locator,
 } from '../../primitives/keys/key-record.ts';
 import { objectInWords } from '../../primitives/keys/other-object.ts';
+import type { KeyKind } from '../../primitives/keys/service-wraps.ts';
 import { MOVE_ACTIONS } from './actions/actions.ts';
 import { loadJobs } from './load-jobs.ts';
 import { asKeyferryError, type CallContext } from './module/ckr-errors.ts';
@@ -74,12 +75,11 @@ import { answerChallenge, makeChallenge } from './operations/challenge.ts';
 import { checkAndFingerprint, checkValue, fingerprintKey, withAnyHash } from './operations/fingerprints.ts';
 import { pairingOf, twinsOf } from './operations/pair-proof.ts';
 import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
-import { whyNoServiceSource } from './probes/service-source.ts';
-import type { KeyKind } from '../../primitives/keys/service-wraps.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
 import { dropRefusedAttributes } from './probes/optional-attributes.ts';
 import { blockingRefused } from './probes/refused-previews.ts';
 import { type RouteTrials, trialsOf } from './probes/route-trial.ts';
+import { whyNoServiceSource } from './probes/service-source.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
 import type { Token } from './token.ts';
 

@@ -30,6 +30,7 @@ import {
   type Locator,
   labelHex,
 } from '../../primitives/keys/key-record.ts';
+import type { KeyKind } from '../../primitives/keys/service-wraps.ts';
 import { YUBIHSM_ACTIONS } from './actions/actions.ts';
 import { getStorageInfo } from './commands/device.ts';
 import { getOpaque } from './commands/objects.ts';
@@ -51,7 +52,6 @@ import { forgetMetaObjects, metaObjectMarker, nameReader } from './objects/meta-
 import { logProblem } from './objects/request-checks.ts';
 import { LogWatch } from './objects/usage-log.ts';
 import { routeProblem, routesOn } from './objects/wrap-routes.ts';
-import type { KeyKind } from '../../primitives/keys/service-wraps.ts';
 import { ALGORITHM } from './wire/algorithms.ts';
 import { ALL_DOMAINS, domainsText, OBJECT_TYPE } from './wire/objects.ts';
 import type { YubiHsm } from './yubihsm.ts';

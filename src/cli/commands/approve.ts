@@ -18,10 +18,10 @@ import { planToSign } from '../../operations/project/plan-to-sign.ts';
 import { recordOf } from '../../operations/project/read-run.ts';
 import { approveRun, planOfOpenRun, submissionOf } from '../../operations/runs/approve-run.ts';
 import { withoutLeftApprovers } from '../../operations/runs/present-approvers.ts';
-import { approveCommand } from '../../operations/status/next-command.ts';
 import { nextArguments } from '../../operations/status/standing.ts';
 import { namedMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import { isRetiring } from '../../playbook/stages.ts';
+import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { MAX_SIGNATURE_BYTES } from '../../primitives/keys/signing-key.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
@@ -31,9 +31,8 @@ import type { CommonOptions, Shell } from '../shell.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
 import { ApprovalView, approvalLine } from '../views/approval-view.ts';
-import { failureJson, failureText } from '../views/failure-view.ts';
 import { findStanding } from '../views/next-view.ts';
-import { showRound } from '../views/round-view.ts';
+import { showRound, showTaken } from '../views/round-view.ts';
 
 export interface ApproveOptions {
   readonly as?: string;
@@ -93,11 +92,8 @@ async function approveRound(
     'plan' in subject && (await approvalOf(subject.plan, options)) ? null : await roundOf(subject, options);
   const before = await findRound();
   const taken = before && (await takeSignatures(subject, { round: before, folder: folder ?? before.folder }, options));
-  const { recorded = [], refusals = [], strayFiles = [] } = taken ?? {};
-  for (const error of refusals)
-    await screen.note(options.json ? failureJson(error) : failureText(error, screen.noteStyles));
-  if (!options.json && recorded.length > 0)
-    await screen.result(`${screen.styles.green('Recorded:')} ${escapeControls(recorded.join(', '))}`);
+  const { recorded = [], refusals = [] } = taken ?? {};
+  if (taken !== null) await showTaken(screen, taken, options.json);
 
   const round = await findRound();
   if (round === null) {
@@ -113,12 +109,8 @@ async function approveRound(
     }));
     await screen.json({ state: 'waiting', recorded, folder: round.folder, requests });
   } else {
-    for (const file of strayFiles)
-      await screen.note(
-        escapeControls(`${file} was not used, because its name fits no text that is still to be signed.`),
-      );
     await showRound(screen, round);
-    await screen.next(escapeControls(approveCommand(subject)));
+    await screen.next(escapeControls(`approve ${'run' in subject ? subject.run : quotedPath(subject.path)}`));
   }
   return refusals[0]?.exitCode ?? WAITING;
 }

@@ -37,6 +37,7 @@ export async function attended(
       shownPlan = plan;
       if (!options.yes) await confirm(shell.io, question(plan));
     },
+    takeSignatures: async (toSign) => (await import('./take-signatures.ts')).takeFromRound(shell, toSign, options),
     async confirmCutOver(keys) {
       if (options.yes || !canAsk(shell.io)) return true;
       const statement = `your applications no longer use ${quantity(keys, 'replaced key')}`;

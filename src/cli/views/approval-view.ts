@@ -40,10 +40,12 @@ interface SignedRun {
   readonly next: string;
 }
 
+const stepName = (step: string, plan: PlanSteps): string =>
+  releasesRun(step, plan) ? WHOLE_RUN : escapeControls(`step ${step} (${actionOf(step, plan)})`);
+
 export function approvalLine(record: ApprovalRecord, plan: PlanSteps, styles: Styles): string {
   const { request, approvers, state } = record;
-  const named = escapeControls(`step ${request.step} (${actionOf(request.step, plan)})`);
-  const step = releasesRun(request.step, plan) ? WHOLE_RUN : named;
+  const step = stepName(request.step, plan);
   const until = time(request.expiresAt);
   if (state === 'granted') return styles.dim(`Approved: ${step}, by ${escapeControls(approvers.join(', '))}`);
   if (state === 'expired') return `${styles.yellow('Not approved in time')}: ${step}, until ${until}`;
@@ -150,7 +152,7 @@ export class ApprovalView {
     const { styles } = this.#screen;
     const { request, approvers } = record;
     await this.#screen.result(
-      `${styles.green('Recorded:')} ${escapeControls(approver)} approves step ${escapeControls(request.step)}, ${Math.min(approvers.length, request.quorum)} of ${request.quorum}.`,
+      `${styles.green('Recorded:')} ${escapeControls(approver)} approves ${stepName(request.step, to.plan)}, ${Math.min(approvers.length, request.quorum)} of ${request.quorum}.`,
     );
     if (isUnsigned(record) || restartAdvice([record], to.plan) !== null)
       await this.#screen.result(`  ${approvalLine(record, to.plan, styles)}`);

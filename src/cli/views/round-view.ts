@@ -5,6 +5,7 @@ import {
   type Round,
   roundOf,
   signatureFile,
+  type TakenSignatures,
   textFile,
   writeTexts,
 } from '../../operations/migration/signatures/signing-round.ts';
@@ -13,8 +14,11 @@ import { readMigrationPlan } from '../../plan/saved/migration-plan-file.ts';
 import { quantity, time } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
-import { escapeControls } from '../terminal/display-width.ts';
+import type { PlanHead } from '../../records/plans/model.ts';
+import { nounOf, workOf } from '../../records/plans/work.ts';
+import { displayWidth, escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
+import { failureJson, failureText } from './failure-view.ts';
 
 /** For a command that has stopped. It keeps its result and its exit code if the texts cannot be written. */
 export async function beginRound(screen: Screen, toSign: ToSign, options: SessionOptions): Promise<void> {
@@ -37,12 +41,33 @@ export async function showRound(screen: Screen, round: Round): Promise<void> {
     `${missing} must sign by ${time(expiresAt)}.`,
     ...(approved.length === 0 ? [] : [`${approved.join(' and ')} ${approved.length === 1 ? 'has' : 'have'} signed.`]),
     ...(isRenewed ? ['This is a new request, so earlier signatures do not count.'] : []),
-    'Each approver reads their own text, signs it with their own key, and puts the signature beside it:',
   ];
   await screen.result(escapeControls(sentences.join(' ')));
-  const commands = texts.map((text) => {
+  await screen.result('Each approver reads their own text, and signs it with their own key:');
+  const commands = texts.flatMap((text) => {
     const [signature, file] = [signatureFile(round, text), textFile(round, text)].map(quotedPath);
-    return escapeControls(`  openssl dgst -sha256 -sign ${text.approver}.key -out ${signature} ${file}`);
+    const start = `  openssl dgst -sha256 -sign ${text.approver}.key -out ${signature}`;
+    const line = `${start} ${file}`;
+    return screen.width !== null && displayWidth(line) > screen.width ? [`${start} \\`, `    ${file}`] : line;
   });
-  await resultLines(screen, commands);
+  await resultLines(screen, commands.map(escapeControls));
+}
+
+export async function showTaken(screen: Screen, taken: TakenSignatures, isJson: boolean): Promise<void> {
+  const { recorded, refusals, strayFiles } = taken;
+  for (const error of refusals) await screen.note(isJson ? failureJson(error) : failureText(error, screen.noteStyles));
+  if (isJson) return;
+  for (const file of strayFiles)
+    await screen.note(
+      escapeControls(`${file} was not used, because its name fits no text that is still to be signed.`),
+    );
+  if (recorded.length > 0)
+    await screen.result(`${screen.styles.green('Recorded:')} ${escapeControls(recorded.join(', '))}`);
+}
+
+export function questionAfterRound(plan: PlanHead): string {
+  const { kind, verbs } = workOf(plan);
+  const items = quantity(plan.summary.move, nounOf(plan));
+  const work = kind === 'destroy' ? `Destroy ${items} for ever?` : `${items} will ${verbs.will}. Go ahead?`;
+  return `The approvers have signed. ${work}`;
 }

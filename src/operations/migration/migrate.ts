@@ -32,7 +32,7 @@ import {
   shownStages,
 } from './planning/plan-migration.ts';
 import type { SavedPlan } from './planning/saved-plan.ts';
-import { type OpenMigration, openMigration, resumeOwnRuns } from './progress.ts';
+import { type OpenMigration, openMigration, resumeOwnRuns, type TakeSignatures } from './progress.ts';
 import { RemainingWork } from './remaining-work.ts';
 import { conclude, type Ending, interruptedParts, type MigrationResult, type Parts, planToConfirm } from './result.ts';
 import { isListed } from './routes/listed-objects.ts';
@@ -60,6 +60,8 @@ export interface MigrationCallbacks {
   readonly confirm?: ((plan: MigrationDocument) => Promise<void>) | undefined;
   /** Called before the cut-over of this many keys is recorded. Absent: the option `cutOver` alone says so. */
   readonly confirmCutOver?: ((keys: number) => Promise<boolean>) | undefined;
+  /** Called before the command uses a plan file or continues a run that may lack signatures, but never in a dry run. */
+  readonly takeSignatures?: TakeSignatures | undefined;
 }
 
 /** The parts of one command that all its phases share. */
@@ -94,7 +96,13 @@ async function planRunAndCheck(command: Command): Promise<Ending> {
   const { work, options, callbacks, saved, runs } = command;
   // A mistake in this list stops the command before it continues a run.
   void work.decisions.leave;
-  const resumed = await resumeOwnRuns(work, (stage) => !isRetiring(stage), saved?.head.digest);
+  const { takeSignatures } = callbacks;
+  if (options.plan !== undefined && saved?.head.quorum && !options.dryRun)
+    await takeSignatures?.({ path: options.plan });
+  const resumed = await resumeOwnRuns(work, (stage) => !isRetiring(stage), {
+    digest: saved?.head.digest,
+    takeSignatures,
+  });
   runs.push(...resumed);
   if (runs.some(({ state }) => !isOver(state))) return endingOf(command, {});
 

@@ -16,6 +16,7 @@ import { keptName } from '../../primitives/keys/compact-record.ts';
 import { requireKnownHash } from '../../primitives/keys/hmac-hash.ts';
 import { type Locator, locatorName } from '../../primitives/keys/key-record.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
+import { currentApprovals, isUnsigned } from '../../records/approvals/state.ts';
 import type { Decisions } from '../../records/decisions/decisions.ts';
 import { Names } from '../../records/identity/names.ts';
 import { type Decision, withDecisions } from '../../records/plans/decision.ts';
@@ -34,6 +35,7 @@ import { recordOf, withRecord } from '../project/read-run.ts';
 import { continueRun } from '../runs/continue-run.ts';
 import { wholeListOf } from '../runs/ready-run.ts';
 import type { Follow } from '../runs/start-run.ts';
+import type { ToSign } from '../status/next-command.ts';
 import { isOver } from '../status/run-record.ts';
 import { declaredInputsOf, playbookOf } from './stages/playbook-changes.ts';
 import { givenInputs } from './stages/stage.ts';
@@ -203,6 +205,8 @@ export function decidedKeys(
   return { found: new Map(keys.map((key) => [keptName(key.locator), listingFor(key)])) };
 }
 
+export type TakeSignatures = (toSign: ToSign) => Promise<void>;
+
 /**
  * Continues the unfinished runs of these stages, oldest first, and stops at the first run that does not finish. For all
  * other unfinished runs, it only prints a notice. `digest` is that of the plan file, if the command has one. Rejects
@@ -210,8 +214,11 @@ export function decidedKeys(
  */
 export async function resumeOwnRuns(
   work: Work,
-  isWanted: (stage: string) => boolean,
-  digest?: string,
+  isWanted: (stage: string, lacksSignatures: boolean) => boolean,
+  {
+    digest,
+    takeSignatures,
+  }: { readonly digest?: string | undefined; readonly takeSignatures?: TakeSignatures | undefined },
 ): Promise<readonly RunResult[]> {
   const { caller, migration, options } = work;
   const results: RunResult[] = [];
@@ -220,7 +227,8 @@ export async function resumeOwnRuns(
     const record = await recordOf(options.home, run).catch(operatorError);
     if (record instanceof KeyferryError || isOver(record.state)) continue;
     const [owner, stage] = [migrationOf(record.plan), stageOf(record.plan)];
-    const isOwn = owner === migration.migration && isWanted(stage) && !record.isRollback;
+    const lacksSignatures = currentApprovals(record.approvals).some(isUnsigned);
+    const isOwn = owner === migration.migration && isWanted(stage, lacksSignatures) && !record.isRollback;
     if (isOwn && digest !== undefined && record.plan.migrationPlan?.digest !== digest) {
       const message = `Run ${run} (${record.plan.playbook}) is unfinished, and is not part of this plan, so the plan cannot start.`;
       const hint = `End that run with "keyferry cancel ${run}", or finish it with "keyferry resume ${run}". Then repeat this command.`;
@@ -243,6 +251,7 @@ export async function resumeOwnRuns(
       await caller.notice(`Run ${run} (${record.plan.playbook}) is unfinished. ${next}`);
       continue;
     }
+    if (lacksSignatures) await takeSignatures?.({ run });
     await caller.mention(`Continuing run ${run} (${record.plan.playbook}).`);
     const how = { run, mode: 'resume', concurrency: options.concurrency ?? null } as const;
     const migrationInputs = stage === 'retire-3' ? await withWaitingTime(work, record.plan) : options.input;

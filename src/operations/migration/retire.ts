@@ -4,6 +4,7 @@ import { canRetireKeys, canSwitchOffKeys } from '../../device/migration-abilitie
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
 import { destroyingRuns } from '../../gate/assessment/places.ts';
 import { endOfWaitingTime, type RetirementStep } from '../../gate/assessment/retirement.ts';
+import { isRetiring } from '../../playbook/stages.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { markClaims } from '../../records/journal/device-claims.ts';
@@ -11,6 +12,7 @@ import type { KeyView } from '../../records/ledger/entry.ts';
 import { FINDINGS, holdsUpOnlyDestruction } from '../../records/ledger/findings.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import type { Listing } from '../../records/plans/key-list.ts';
+import { stageOf } from '../../records/plans/model.ts';
 import type { RunResult } from '../../workflows/engine.ts';
 import { type Caller, withDevicePool } from '../caller.ts';
 import { ledgerIn } from '../project/read-ledger.ts';
@@ -63,13 +65,19 @@ export async function retire(
 async function retireInPool(
   caller: Caller,
   options: RetireOptions,
-  { follow, confirm, pausesIfInterrupted }: MigrationCallbacks,
+  { follow, confirm, pausesIfInterrupted, takeSignatures }: MigrationCallbacks,
 ): Promise<Ending> {
   const work = await openMigration(caller, options, follow);
   requireRetirable(work, options);
-  const runs = [...(await resumeOwnRuns(work, (stage) => stage === `retire-${options.step}`))];
+  // Without a step, the command continues only a run about which it asks first, and then takes no further step.
+  const isWanted = (stage: string, lacksSignatures: boolean): boolean =>
+    options.step === undefined
+      ? isRetiring(stage) && lacksSignatures && takeSignatures !== undefined
+      : stage === `retire-${options.step}`;
+  const runs = [...(await resumeOwnRuns(work, isWanted, { takeSignatures }))];
+  const step = options.step ?? STEPS.find((each) => runs.some(({ plan }) => stageOf(plan) === `retire-${each}`));
   try {
-    return await takeStep(work, options, confirm, runs);
+    return await takeStep(work, { ...options, step }, confirm, runs);
   } catch (error) {
     if (!pausesIfInterrupted) throw error;
     return { work, parts: interruptedParts(error, runs), progressOf: () => ({}) };
@@ -97,7 +105,7 @@ async function takeStep(
   if (next === null) return ending(parts, tasks);
   const warned = (plan: StageDocument): StageDocument =>
     withNotes(plan, [...warnings, ...(next.step === 3 ? lastWarnings : [])]);
-  const stage = await stageOf(work, options, next);
+  const stage = await stageFor(work, options, next);
   if (options.dryRun) {
     const plan = warned(stageDocument(stage, await planStage(work, stage)));
     return ending({ ...parts, stages: [plan] }, tasks, afterPlan(plan, next.step, options));
@@ -166,7 +174,7 @@ interface NextStep extends Pick<Stage, 'keyList' | 'input'> {
   readonly onlyStates: boolean;
 }
 
-async function stageOf(work: OpenMigration, options: RetireOptions, next: NextStep): Promise<Stage> {
+async function stageFor(work: OpenMigration, options: RetireOptions, next: NextStep): Promise<Stage> {
   const { step, onlyStates, ...steering } = next;
   const name = `retire-${step}` as const;
   const statesUnused = Boolean(steering.input?.unused);

@@ -78,6 +78,10 @@ export async function approveRun(home: string, run: string, read: () => Promise<
   }
 }
 
+/** Returns the request for which the signature would count, or rejects with `approval-refused`. Records nothing. */
+export const checkForRun = (home: string, run: string, { submission, others }: Submission): Promise<ApprovalRecord> =>
+  readRun(home, run, async (journal) => checkApproval(submission, { journal, now: Date.now(), others }).record);
+
 /** Returns null if another process owns the run. */
 async function recordHere({ run, home, submission, others }: Approval): Promise<ApprovalRecord | null> {
   const store = await openRunStore(home);
@@ -99,9 +103,7 @@ async function recordHere({ run, home, submission, others }: Approval): Promise<
  * the next one records it.
  */
 async function askOwner({ run, home, submission, others }: Approval): Promise<ApprovalRecord | null> {
-  const { record } = await readRun(home, run, async (journal) =>
-    checkApproval(submission, { journal, now: Date.now(), others }),
-  );
+  const record = await checkForRun(home, run, { submission, others });
   const { approver, key, signature } = submission;
   await postToInbox(await (await openHome(home)).runDir(run), {
     kind: 'approve',

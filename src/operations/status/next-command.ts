@@ -21,7 +21,7 @@ import {
 } from '../../gate/assessment/retirement.ts';
 import { isRetiring, STAGES } from '../../playbook/stages.ts';
 import { dayOf, quantity } from '../../primitives/encoding/quantities.ts';
-import { quotedPath } from '../../primitives/encoding/shell-word.ts';
+import { plainFileName, quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { currentApprovals, isUnsigned } from '../../records/approvals/state.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
@@ -44,6 +44,7 @@ export const USUAL_EVIDENCE = 'evidence';
 export const NEW_KEY = 'openssl ecparam -name prime256v1 -genkey -noout -out';
 
 const NAMED_WAVES = 12;
+const AFTER_SIGNING = 'When the approvers have signed, this command takes their signatures and goes on.';
 
 export interface NextCommand {
   /** The arguments of `keyferry`. Null if the evidence is signed, and nothing is left. */
@@ -56,7 +57,7 @@ export interface NextCommand {
   readonly wave?: string | undefined;
   /** Set if the command is a step of the retirement. */
   readonly step?: RetirementStep;
-  /** Set if the command hands in signatures. */
+  /** Set if the command takes signatures that are still missing. */
   readonly toSign?: ToSign;
   /** The plan file whose work the command goes on with. */
   readonly planFile?: string | undefined;
@@ -64,9 +65,6 @@ export interface NextCommand {
 
 /** A run, or the file of a saved plan. */
 export type ToSign = { readonly run: string } | { readonly path: string };
-
-export const approveCommand = (toSign: ToSign): string =>
-  `approve ${'run' in toSign ? toSign.run : quotedPath(toSign.path)}`;
 
 /** The things that the command itself has done or seen, and that no ledger has. */
 export interface Progress {
@@ -138,23 +136,22 @@ function writtenPlan({ writtenPlan: plan }: Progress): NextCommand | undefined {
   const { path, head, hasQuestion } = plan;
   const wave = head.wave ?? undefined;
   if (head.quorum === 0) return { command: runOfPlan(path, head), before: [], wave };
-  if (!hasQuestion) return { ...signing({ path }), wave };
-  const asItIs = head.isIdle ? '' : ` To have it signed as it is, run: keyferry ${approveCommand({ path })}`;
+  if (!hasQuestion) return { ...signing(path, head), wave };
+  const asItIs = head.isIdle ? '' : ` To have it signed as it is, run: keyferry ${runOfPlan(path, head)}`;
   const before = [`Answer first, and write the plan again, so that the approvers sign only once.${asItIs}`];
   return { command: `${withWave('migrate', wave)} --out ${quotedPath(path)} --force`, before, wave };
 }
 
-const signing = (toSign: ToSign): NextCommand => ({ command: approveCommand(toSign), before: [], toSign });
+const signing = (path: string, head: MigrationPlanHead): NextCommand => ({
+  command: runOfPlan(path, head),
+  before: [AFTER_SIGNING],
+  toSign: { path },
+});
 
-/** `next` goes on when the run has its signatures. */
-function afterSignatures(
-  next: NextCommand,
-  record: RunRecord | undefined,
-  { fileOption }: FollowedMigration,
-): NextCommand {
+/** `next` takes the signatures of the run, and goes on. */
+function afterSignatures(next: NextCommand, record: RunRecord | undefined): NextCommand {
   if (record === undefined || !currentApprovals(record.approvals).some(isUnsigned)) return next;
-  const before = [`When the approvers have signed, go on with: keyferry ${next.command}${fileOption}`];
-  return { ...signing({ run: record.run }), before, wave: next.wave };
+  return { ...next, before: [AFTER_SIGNING], toSign: { run: record.run } };
 }
 
 const correctedList = ({ migration: { choices } }: Situation): NextCommand | undefined =>
@@ -186,7 +183,7 @@ function unfinishedStep(situation: Situation, { unfinished, run: own }: Progress
   const run = unfinishedRun(situation, own);
   if (run === undefined || !isRetiring(run.stage) || unfinished !== undefined) return undefined;
   const command = withWave(`retire --step ${run.stage.at(-1)}`, run.wave);
-  return afterSignatures({ command, before: [] }, run.record, situation.migration);
+  return afterSignatures({ command, before: [] }, run.record);
 }
 
 /** The wave that `migrate` takes next, and the kinds of its tasks that are due. */
@@ -207,7 +204,7 @@ function migration(situation: Situation, progress: Progress): NextCommand | unde
   const isUnordered = named.length > 1 && !named.some(hasOwnPlace);
   const choice = `Choose the next wave. From the smallest to the largest, they are: ${firstNames(named, NAMED_WAVES)}`;
   const before = isUnordered ? [choice, ...next.before] : next.before;
-  return afterSignatures({ ...next, before, wave }, run?.record, situation.migration);
+  return afterSignatures({ ...next, before, wave }, run?.record);
 }
 
 function commandForWave(situation: Situation, progress: Progress, { wave, due }: DueWave): NextCommand {
@@ -220,7 +217,8 @@ function commandForWave(situation: Situation, progress: Progress, { wave, due }:
     before: [],
     planFile,
   });
-  if (plan?.lacksSignatures && run === undefined) return { ...signing({ path: plan.path }), planFile: plan.path };
+  if (plan?.lacksSignatures && run === undefined)
+    return { ...running(plan.path), before: [AFTER_SIGNING], toSign: { path: plan.path } };
   if (plan?.isOpen) return running(plan.path);
   if (plan !== undefined && (choices.quorum === 0 || unfinished !== undefined || hasWork))
     return afterPlan({ wave, planFile: plan.path }, hasWork ? [] : due);
@@ -235,7 +233,7 @@ function commandForWave(situation: Situation, progress: Progress, { wave, due }:
     const isRunDue = run === undefined && (old === undefined || hasOwnWork || due.some(needsRun));
     return isRunDue ? { command: newPlan(wave, dirname(file)), before: [] } : running();
   }
-  if (!saved.isSigned && run === undefined) return signing({ path: saved.path });
+  if (!saved.isSigned && run === undefined) return signing(saved.path, saved.head);
   if (options.length > 0) return running(saved.path);
   return { command: runOfPlan(saved.path, saved.head), before: [], planFile: saved.path };
 }
@@ -248,7 +246,7 @@ function consentOptions(due: readonly TaskKind[], given: readonly ConsentOption[
 }
 
 function newPlan(wave: string | undefined, folder: string, name = 'migration'): string {
-  const file = unusedName(join(folder, wave?.replaceAll(/[^\w-]+/g, '-') || name), '.plan');
+  const file = unusedName(join(folder, plainFileName(wave ?? '') || name), '.plan');
   return `${withWave('migrate', wave)} --out ${quotedPath(file)}`;
 }
 

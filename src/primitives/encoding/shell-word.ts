@@ -8,3 +8,6 @@ export const quotedPath = (path: string): string => quoted(path.startsWith('-') 
 /** Adds the options that a suggested command repeats. One that names a migration of its own gets no second one. */
 export const withCarriedOptions = (command: string, carried: string): string =>
   command + (/ -m \S/.test(command) ? carried.replace(/^ -m (?:'[^']*'|\\'|[^\s'])+/, '') : carried);
+
+/** Turns a name into a part of a file name. It keeps the letters and digits of every script. */
+export const plainFileName = (name: string): string => name.normalize('NFC').replaceAll(/[^\p{L}\p{M}\p{N}_-]+/gu, '-');

@@ -35,7 +35,7 @@ export function keyProblem(key: KeyObject, curves = APPROVAL_CURVES): string | n
 export function isSignatureOf(text: string, signature: Uint8Array, key: KeyObject, curves?: Curves): boolean {
   if (keyProblem(key, curves) !== null) return false;
   try {
-    return verify('sha256', Buffer.from(text, 'ascii'), key, signature);
+    return verify('sha256', Buffer.from(text), key, signature);
   } catch {
     // For bytes that are not a signature of this kind, OpenSSL sometimes throws and sometimes returns false. Both mean
     // that the signature is invalid.

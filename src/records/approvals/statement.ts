@@ -87,9 +87,14 @@ export function newRequest(wish: RequestWish): ApprovalRequest {
 /** Rounds up to a second. Otherwise a request with a short validity could expire in the second of its creation. */
 export const expiryAfter = (now: number, validForMs: number): number => Math.ceil((now + validForMs) / 1000) * 1000;
 
-/** Replaces all characters that are not ASCII. Names from devices may contain them, but a statement must not. */
-export const ascii = (text: string): string =>
-  text.replace(/[^\x20-\x7e]/gu, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`);
+const escaped = (character: string): string => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
+
+/** Replaces all characters that are not ASCII, so that no name from a device can pass for another one. */
+export const ascii = (text: string): string => text.replace(/[^\x20-\x7e]/gu, escaped);
+
+/** Keeps the visible letters and digits of every script. It is for the names that people give to waves. */
+export const legible = (text: string): string =>
+  text.replace(/[^\x20-\x7e\p{L}\p{M}\p{N}]|\p{Default_Ignorable_Code_Point}/gu, escaped);
 
 /** A label can be very long, and some devices sign only a few kilobytes. */
 const LABEL_CHARACTERS = 48;
@@ -188,7 +193,7 @@ export function subjectOf(
     ...(labels.length === 0 ? {} : { labels: ascii(labelsText(labels, plan)) }),
   };
   const effects = effectsToSign(plan);
-  const stage: Readonly<Record<string, string>> = isStage ? { migration: ascii(stageText(plan, waves)) } : {};
+  const stage: Readonly<Record<string, string>> = isStage ? { migration: legible(stageText(plan, waves)) } : {};
   const lines = linesToSign({ ...stage, ...fields, ...(effects !== '' && { effects }) }, sentences);
   if (sentences.length === 0) return { ...fields, lines };
   return { ...fields, statement: sentences.map(plainAscii).join(' -- '), lines };
@@ -232,7 +237,7 @@ export interface StatementFacts {
 }
 
 /**
- * Returns the text to sign: ASCII, with each line ended by \n. No value may contain a line break, so two
+ * Returns the text to sign, with each line ended by \n. No value may contain a line break, so two
  * different statements never have the same text.
  */
 export function statementText({ run, digest, approver, request }: StatementFacts): string {
@@ -261,7 +266,7 @@ function textOf(format: string, fields: Readonly<Record<string, string>>, lines:
     if (!/^[\x20-\x7e]+$/.test(value)) throw new Error(`the ${name} of an approval is not one line of ASCII`);
     return `${name}: ${value}`;
   });
-  return `${[format, ...head, ...lines.map(ascii)].join('\n')}\n`;
+  return `${[format, ...head, ...lines.map(legible)].join('\n')}\n`;
 }
 
 /** The time in UTC, to the second, for example 2026-03-01T12:00:00Z. */

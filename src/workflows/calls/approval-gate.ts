@@ -207,7 +207,7 @@ export class ApprovalGate {
       const { generation, step, nonce } = request;
       await this.#run.journal.append({ kind: 'approval', generation, step, event: 'granted', nonce, approvers });
       this.#granted.add(step);
-      this.#run.observer.notice(`step ${step} is approved by ${approvers.join(' and ')}`);
+      this.#run.observer.notice(`Approved by ${approvers.join(' and ')}.`, 'routine');
     }
   }
 

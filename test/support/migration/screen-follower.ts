@@ -113,7 +113,8 @@ export class ScreenFollower {
   }
 
   /** The approvers sign, and the operator creates the key for the evidence. */
-  #runOpenssl(screen: string): void {
+  #runOpenssl(folded: string): void {
+    const screen = folded.replaceAll(/\\\n +/g, '');
     const commands = [...screen.matchAll(/(?:^ +|: )openssl ((?:dgst -sha256 -sign|ecparam|pkey) .*)$/gm)];
     for (const [, command = ''] of commands)
       execFileSync('openssl', wordsOf(command), { cwd: this.#fixture.dir, stdio: 'pipe' });

@@ -147,7 +147,7 @@ function isApproval(path: string, proof: JournalProof | undefined): boolean {
   if (proof === undefined) return false;
   const { run, plan, migrationPlan } = proof;
   const read = (end: string): Buffer => readRegularFile(path.replace(/txt$/, end));
-  const text = read('txt').toString('latin1');
+  const text = read('txt').toString();
   const isOfRun = text.includes(`\nrun: ${run}\n`) && text.includes(`\nplan: ${plan}\n`);
   const isOfPlan = migrationPlan !== undefined && text.startsWith(`${PLAN_STATEMENT_FORMAT}\nplan: ${migrationPlan}\n`);
   if (!isOfRun && !isOfPlan) return false;

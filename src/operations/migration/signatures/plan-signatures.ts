@@ -28,6 +28,7 @@ import {
   expiryAfter,
   expiryText,
   hasExpired,
+  legible,
   linesToSign,
   lossesToSign,
   planStatementText,
@@ -208,7 +209,7 @@ function subjectOf(plan: MigrationPlan): PlanRequest['about'] {
     return size === 0 ? [] : { stage, own, text: `${quantity(size, nounOf(own))} will ${will}` };
   });
   const heads = working.map(({ own }) => own);
-  const action = ascii(`migration ${head.migration}${head.wave === null ? '' : `, wave ${head.wave}`}`);
+  const action = legible(`migration ${head.migration}${head.wave === null ? '' : `, wave ${head.wave}`}`);
   const playbook = ascii(working.map(({ own }) => own.playbook).join(', ')) || 'none';
   const devices = ascii(
     head.devices.map(({ name, serial, trust }) => `${name} (serial ${serial}, ${trust})`).join(', '),

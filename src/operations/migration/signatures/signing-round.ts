@@ -4,8 +4,9 @@
  * The folder proves nothing: each signature is checked against the request in the state directory.
  */
 
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, join, relative, resolve } from 'node:path';
+import { plainFileName } from '../../../primitives/encoding/shell-word.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
 import { operatorError } from '../../../primitives/errors/or-error.ts';
 import { MAX_SIGNATURE_BYTES } from '../../../primitives/keys/signing-key.ts';
@@ -17,9 +18,9 @@ import type { MigrationPlan } from '../../../records/plans/migration-plan.ts';
 import { stageOf } from '../../../records/plans/model.ts';
 import type { SessionOptions } from '../../caller.ts';
 import { recordOf } from '../../project/read-run.ts';
-import { approveRun, submissionOf } from '../../runs/approve-run.ts';
+import { approveRun, checkForRun, type Submission, submissionOf } from '../../runs/approve-run.ts';
 import { requestApprovals } from '../../runs/request-approvals.ts';
-import { requestSignatures, signPlan, standingOf } from './plan-signatures.ts';
+import { approvalOf, requestSignatures, signPlan, standingOf } from './plan-signatures.ts';
 
 const ROUNDS = 'to-sign';
 const NONCE_DIGITS = 8;
@@ -31,6 +32,10 @@ interface OpenText {
   /** The name of the text and of its signature, without their endings. */
   readonly name: string;
   readonly text: string;
+  /** Identifies its request. */
+  readonly nonce: string;
+  /** The number of signatures that this request still lacks. */
+  readonly missing: number;
 }
 
 export interface Round {
@@ -54,9 +59,19 @@ export async function roundOf(subject: Subject, options: SessionOptions): Promis
   return 'run' in subject ? await roundOfRun(subject.run, options) : await roundOfPlan(subject, options);
 }
 
+/** Like `roundOf`, but asks for no new signatures of a plan. */
+export async function waitingRoundOf(subject: Subject, options: SessionOptions): Promise<Round | null> {
+  if ('run' in subject) return await roundOfRun(subject.run, options);
+  const { requests } = await standingOf(subject.plan, options);
+  const isWaiting = requests.some(({ state }) => state === 'waiting') && !(await approvalOf(subject.plan, options));
+  return isWaiting ? await roundOfPlan(subject, options) : null;
+}
+
+/** The nonce finds a folder that exists, so a round survives a new name of its plan file. */
 function folderFor(name: string, nonce: string, { folder = '.' }: SessionOptions): string {
-  const plainName = name.replaceAll(/[^\w-]+/g, '-');
-  return relative('.', resolve(folder, ROUNDS, `${plainName}-${nonce.slice(0, NONCE_DIGITS)}`));
+  const [rounds, ending] = [resolve(folder, ROUNDS), `-${nonce.slice(0, NONCE_DIGITS)}`];
+  const existing = namesIn(rounds).find((each) => each.endsWith(ending));
+  return relative('.', join(rounds, existing ?? plainFileName(name) + ending));
 }
 
 async function roundOfRun(run: string, options: SessionOptions): Promise<Round | null> {
@@ -68,8 +83,10 @@ async function roundOfRun(run: string, options: SessionOptions): Promise<Round |
   const steps = await readOpenSteps();
   const record = steps.find(isUnsigned);
   if (record === undefined) return null;
-  const texts = statements.map(({ approver, record: { request }, text }) => ({
+  const texts = statements.map(({ approver, record: { request, approvers }, text }) => ({
     approver,
+    nonce: request.nonce,
+    missing: request.quorum - approvers.length,
     name: steps.length === 1 ? approver : `${request.step}-${approver}`,
     text,
   }));
@@ -83,9 +100,10 @@ async function roundOfPlan({ path, plan }: Exclude<Subject, { run: string }>, op
   const request = await requestSignatures(plan, { ...options, as: undefined, isForRound: true });
   const { statements, nonce, approved, quorum, expires } = request;
   const { requests } = await standingOf(plan, options);
+  const missing = quorum - approved.length;
   return {
     folder: folderFor(basename(path, '.plan'), nonce, options),
-    texts: Object.entries(statements).map(([approver, text]) => ({ approver, name: approver, text })),
+    texts: Object.entries(statements).map(([approver, text]) => ({ approver, name: approver, text, nonce, missing })),
     approved,
     quorum,
     expiresAt: Date.parse(expires),
@@ -113,14 +131,13 @@ export async function takeSignatures(
   options: SessionOptions,
 ): Promise<TakenSignatures> {
   const files = signaturesIn(folder);
-  const names = [...round.texts.map(({ name }) => name), ...round.approved];
   const recorded: string[] = [];
   const refusals: KeyferryError[] = [];
   let open = round.texts;
   for (const { approver, name, text } of round.texts) {
     if (!open.some((each) => each.text === text)) continue;
     const errors: KeyferryError[] = [];
-    for (const file of files.filter((each) => ownerOf(each, names) === name)) {
+    for (const file of files.filter((each) => ownerOf(each, round) === name)) {
       const isComplete = await handIn(subject, approver, file, options).catch(refusalOf(file));
       if (isComplete instanceof KeyferryError) {
         errors.push(isComplete);
@@ -134,28 +151,47 @@ export async function takeSignatures(
     }
     refusals.push(...errors);
   }
-  return { recorded, refusals, strayFiles: files.filter((file) => ownerOf(file, names) === undefined) };
+  return { recorded, refusals, strayFiles: files.filter((file) => ownerOf(file, round) === undefined) };
 }
 
-function signaturesIn(folder: string): readonly string[] {
+/** True if the folder of the round has all signatures that some step of the run still lacks. Records nothing. */
+export async function isCompletedBy(run: string, round: Round, options: SessionOptions): Promise<boolean> {
+  const files = signaturesIn(round.folder);
+  const signed = new Set<OpenText>();
+  for (const text of round.texts)
+    for (const file of files.filter((each) => ownerOf(each, round) === text.name)) {
+      const check = async () => await checkForRun(options.home, run, await submissionIn(file, text.approver, options));
+      if (!((await check().catch(refusalOf(file))) instanceof KeyferryError)) signed.add(text);
+    }
+  return [...signed].some(
+    ({ nonce, missing }, _at, all) => all.filter((each) => each.nonce === nonce).length >= missing,
+  );
+}
+
+function namesIn(folder: string): readonly string[] {
   try {
-    const names = existsSync(folder) ? readdirSync(folder) : [];
-    return names.flatMap((name) => (/^[^.].*\.sig$/i.test(name) ? join(folder, name) : [])).sort();
+    return existsSync(folder) && statSync(folder).isDirectory() ? readdirSync(folder).sort() : [];
   } catch (error) {
     throw fileError(error, `${folder} cannot be read`);
   }
 }
 
+const signaturesIn = (folder: string): readonly string[] =>
+  namesIn(folder).flatMap((name) => (/^[^.].*\.sig$/i.test(name) ? join(folder, name) : []));
+
+const submissionIn = (file: string, approver: string, { devices }: SessionOptions): Promise<Submission> =>
+  submissionOf(devices, approver, readNamedFile(file, 'The signature', MAX_SIGNATURE_BYTES), file);
+
 /** The name of a signature ends with that of its text, as in `auditor.sig` or `approval-RUN-STEP-auditor.txt.sig`. */
-function ownerOf(file: string, names: readonly string[]): string | undefined {
+function ownerOf(file: string, { texts, approved }: Round): string | undefined {
+  const names = [...texts.map(({ name }) => name), ...approved];
   const stem = `-${basename(file).replace(/(\.txt)?\.sig$/i, '')}`;
   return names.filter((name) => stem.endsWith(`-${name}`)).sort((one, other) => other.length - one.length)[0];
 }
 
 /** Returns true if the request has all its signatures afterwards. */
 async function handIn(subject: Subject, approver: string, file: string, options: SessionOptions): Promise<boolean> {
-  const read = () =>
-    submissionOf(options.devices, approver, readNamedFile(file, 'The signature', MAX_SIGNATURE_BYTES), file);
+  const read = () => submissionIn(file, approver, options);
   if ('run' in subject) return (await approveRun(options.home, subject.run, read)).record?.state === 'approved';
   return (await signPlan(subject.plan, (await read()).submission, options)).state === 'approved';
 }

@@ -3,7 +3,7 @@ import { type BoundDevice, type DeviceSettings, isKind } from '../../../device/a
 import { whyNoSource } from '../../../gate/substitutes/service-imports.ts';
 import type { Pin } from '../../../plan/saved/pin.ts';
 import { KeyferryError } from '../../../primitives/errors/keyferry-error.ts';
-import { type KeyRecord } from '../../../primitives/keys/key-record.ts';
+import type { KeyRecord } from '../../../primitives/keys/key-record.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import type { KeyList } from '../../../records/plans/key-list.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
