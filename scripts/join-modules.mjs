@@ -4,7 +4,7 @@
  * imported on demand stays in a file that is loaded on demand. The library uses the single modules.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import { build } from 'esbuild';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -41,6 +41,25 @@ function withOwnAddress({ path }) {
   return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', address) };
 }
 
+const BARE_IMPORT = /^import "\.\/([^"]+)";\n/gm;
+const NAMED_IMPORT = /^(?:import .*|\}) from "\.\/([^"]+)";$/gm;
+
+/**
+ * esbuild lets each entry import all chunks that it needs, and Node.js takes a fifth of a second for these thousands of
+ * lines. This leaves out the import of a chunk that a named import of the same file loads anyway.
+ */
+function withoutNeedlessImports(outputFiles) {
+  const texts = new Map(outputFiles.map(({ path, text }) => [basename(path), text]));
+  const named = new Map(
+    [...texts].map(([name, text]) => [name, [...text.matchAll(NAMED_IMPORT)].map((each) => each[1])]),
+  );
+  return outputFiles.map(({ path, text }) => {
+    const loaded = new Set(named.get(basename(path)));
+    for (const name of loaded) for (const further of named.get(name) ?? []) loaded.add(further);
+    return { path, text: text.replace(BARE_IMPORT, (line, name) => (loaded.has(name) ? '' : line)) };
+  });
+}
+
 const files = new Map();
 for (const entryPoints of PROGRAMS) {
   const { outputFiles } = await build({
@@ -60,7 +79,7 @@ for (const entryPoints of PROGRAMS) {
     preserveSymlinks: true,
     write: false,
   });
-  for (const { path, text } of outputFiles) files.set(path, text);
+  for (const { path, text } of withoutNeedlessImports(outputFiles)) files.set(path, text);
 }
 
 // A command may start during the build, so it must never find half a file.

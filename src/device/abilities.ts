@@ -10,7 +10,7 @@ import type { CreationRecord } from './action-call.ts';
 import type { OtherObject } from './other-object.ts';
 import type { SiteAnswer } from './receipts.ts';
 import type { CryptRequest, CryptResult, FillRequest } from './requests.ts';
-import type { ArrivedKey, SentKey, TrialRequest, Tried } from './trial.ts';
+import type { ArrivedKey, SentKey, TrialKind, TrialRequest, Tried } from './trial.ts';
 import type { Surroundings } from './twin.ts';
 
 export type Abilities = TestsLimits &
@@ -293,11 +293,16 @@ export const carriesKeys = (device: Partial<CarriesKeys>): device is CarriesKeys
 export interface TriesRoutes {
   /** Returns the public key (SPKI) of a throw-away pair under which this device receives keys. */
   trialPair(bits: number): Promise<Tried<Uint8Array>>;
+  /** Generates the throw-away key of `sendTrialKey` ahead, while the other device is busy with its pair. */
+  prepareTrialKey(kind: TrialKind): Promise<void>;
   /** Generates a throw-away key, and wraps it for the device that has the pair. */
   sendTrialKey(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>>;
   /** Unwraps the key, and uses the copy. Without `sent`, the device gets a test key from keyferry. */
   receiveTrialKey(request: TrialRequest, sent?: SentKey): Promise<Tried<ArrivedKey>>;
-  /** Destroys all objects of the trials. */
+  /**
+   * Destroys the objects of the trials. RSA pairs stay for the next plan as long as the parts of a command share one
+   * reading, which ends before every run, and when the device is closed.
+   */
   endTrials(): Promise<void>;
 }
 

@@ -447,7 +447,7 @@ async function tryRoutes(drafts: readonly Draft[], context: PreviewContext): Pro
   if (trials === undefined) return;
   await inParallel(drafts, keysAtOnce(devices.values()), async (draft) => {
     const { action, record, scope } = draft;
-    if (action !== 'move' || record === null) return;
+    if (action !== 'move' || record === null || context.needsTrial?.(record) === false) return;
     for (const trial of await trials.ofKey(record, scope, context)) {
       const finding = trialFinding(trial, scope, context);
       if (finding?.level === 'block') block(draft, finding);

@@ -45,8 +45,9 @@ async function previewItems({ options, context, trials }: Planning): Promise<Pla
   let planned: PlannedItems;
   try {
     planned = await planItems(context, options.onProgress, options.keyList, options, {
-      onExportable() {
-        if (options.expectsMoves === true) pairs ??= trials.generateAhead(context);
+      onExportable(key) {
+        if (options.expectsMoves === true && options.needsTrial?.(key) !== false)
+          pairs ??= trials.generateAhead(context);
       },
       onListed() {
         ahead = previewAhead(context);

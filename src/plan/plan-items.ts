@@ -80,8 +80,8 @@ export interface JudgedCertificate {
 
 /** These callbacks let the caller begin other work before the plan is complete. */
 interface PlanCallbacks {
-  /** Called whenever the source has shown further exportable keys. */
-  readonly onExportable?: (() => void) | undefined;
+  /** Called for each exportable key, as soon as the source has shown it. */
+  readonly onExportable?: ((key: KeyRecord) => void) | undefined;
   readonly onListed?: () => void;
 }
 

@@ -52,6 +52,8 @@ export interface MakePlanOptions {
   readonly expectsMoves?: boolean;
   /** True if the plan only finds the routes of the keys for a migration. */
   readonly isSurvey?: boolean;
+  /** Only for a survey. The other keys get the route that the previews expect, which no stage relies on. */
+  readonly needsTrial?: ((key: KeyRecord) => boolean) | undefined;
   /** True if the stored plan of the pin has tried the routes. */
   readonly skipsTrials?: boolean | undefined;
   /** True if the run of the pin is under way, so that the devices have the objects of its block `prepare`. */

@@ -41,6 +41,7 @@ export async function beginPlanning(options: MakePlanOptions): Promise<Planning>
   const general = previewContext({
     work: workSteps({ each: linesOf(playbook.each) }, playbook.each),
     trials: options.skipsTrials ? undefined : trials,
+    needsTrial: options.needsTrial,
     isRunning: options.isRunning,
     playbook,
     devices,

@@ -35,7 +35,7 @@ import { allOf, inParallel } from '../../device/in-parallel.ts';
 import { ActingDevice, saltOf } from '../../device/kit/acting-device.ts';
 import { type Arguments, ambiguous, type Source } from '../../device/kit/action.ts';
 import { asObject } from '../../device/kit/arguments.ts';
-import type { ArrivedKey, SentKey, TrialRequest, Tried } from '../../device/trial.ts';
+import type { ArrivedKey, SentKey, TrialKind, TrialRequest, Tried } from '../../device/trial.ts';
 import type { Surroundings } from '../../device/twin.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Fingerprint } from '../../primitives/keys/fingerprint.ts';
@@ -78,7 +78,7 @@ import { onlyDecryptsTripleDes } from './probes/key-limits.ts';
 import { withLabelLimit } from './probes/label-limit.ts';
 import { dropRefusedAttributes } from './probes/optional-attributes.ts';
 import { blockingRefused } from './probes/refused-previews.ts';
-import { type RouteTrials, trialsOf } from './probes/route-trial.ts';
+import { endAllTrials, type RouteTrials, trialsOf } from './probes/route-trial.ts';
 import { whyNoServiceSource } from './probes/service-source.ts';
 import { withWriteProtection } from './probes/write-protection.ts';
 import type { Token } from './token.ts';
@@ -474,6 +474,10 @@ export class Pkcs11Device
     return await this.#inTrial((trials) => trials.pair(bits));
   }
 
+  async prepareTrialKey(kind: TrialKind): Promise<void> {
+    await this.#inTrial((trials) => trials.prepare(kind));
+  }
+
   async sendTrialKey(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>> {
     return await this.#inTrial((trials) => trials.send(request, publicKey));
   }
@@ -483,7 +487,7 @@ export class Pkcs11Device
   }
 
   async endTrials(): Promise<void> {
-    await this.#inTrial((trials) => trials.end());
+    await this.#inTrial((trials) => trials.end(this.#token.cache.shared !== undefined));
   }
 
   #inTrial<Result>(work: (trials: RouteTrials) => Promise<Result>): Promise<Result> {
@@ -491,13 +495,19 @@ export class Pkcs11Device
   }
 
   async dropCaches(): Promise<void> {
+    await this.#destroyTrialPairs();
     await this.#token.guard('reading', 'close its sessions', () => this.#token.dropCaches());
+  }
+
+  #destroyTrialPairs(): Promise<void> {
+    return this.#token.guard('reading', 'destroy the throw-away keys', () => endAllTrials(this.#token));
   }
 
   async shareReading(isShared: boolean): Promise<void> {
     // Each part of a command has a salt of its own.
     if (isShared) this.#token.salt = null;
     this.#token.cache.shareReading(isShared);
+    if (!isShared) await this.#destroyTrialPairs();
   }
 
   async forgetLists(): Promise<void> {
@@ -517,6 +527,8 @@ export class Pkcs11Device
   }
 
   async close(): Promise<void> {
+    // A device that is lost has deleted its session objects itself.
+    await Promise.allSettled([this.#destroyTrialPairs()]);
     await this.#options.close();
   }
 

@@ -147,7 +147,7 @@ export class YubiHsmDevice extends ActingDevice<YubiHsm> implements KeyDevice {
     ];
   }
 
-  /** AES keys reach a key service through this computer. The rights of the login do not count, because they can change. */
+  /** AES keys reach a key service through this computer. The rights of the login can change, so they do not count. */
   async whyNoServiceSource(kind: KeyKind): Promise<string | null> {
     const hsm = this.#hsm;
     if (kind.class === 'secret' && kind.type !== 'aes') return `${hsm.name} exports HMAC keys only to another YubiHSM`;

@@ -99,8 +99,8 @@ export interface SourceKeysOptions {
   readonly inputs: Readonly<Record<string, unknown>>;
   /** Salt of the fingerprints. Null: no key is used, so there are neither fingerprints nor check values. */
   readonly salt: Uint8Array | null;
-  /** Called for each batch of keys that has an exportable one. */
-  readonly onExportable?: (() => void) | undefined;
+  /** Called for each exportable key. */
+  readonly onExportable?: ((key: KeyRecord) => void) | undefined;
   /** Called with the number of keys read so far. */
   readonly onProgress?: ((count: number) => void) | undefined;
 }
@@ -147,8 +147,8 @@ async function readKeys(
       const record = share?.(compact) ?? compact;
       records.push(record);
       if (object.isUnclear === true) unclear.add(record);
+      if (record.exportable) options.onExportable?.(record);
     }
-    if (batch.some(({ exportable }) => exportable)) options.onExportable?.();
     options.onProgress?.(records.length);
   }
   records.sort((a, b) => compareLocators(a.locator, b.locator) || compare(JSON.stringify(a), JSON.stringify(b)));

@@ -42,6 +42,8 @@ export interface PreviewContext {
   /** Absent if an earlier plan has tried the routes. */
   readonly trials?: Trials | undefined;
   /** See `MakePlanOptions`. */
+  readonly needsTrial?: ((key: KeyRecord) => boolean) | undefined;
+  /** See `MakePlanOptions`. */
   readonly isRunning?: boolean | undefined;
   /** Absent if the plan is never run. */
   readonly leaks?: readonly Leak[] | undefined;

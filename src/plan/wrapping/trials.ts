@@ -5,9 +5,17 @@
 import { randomBytes } from 'node:crypto';
 import { type TriesRoutes, triesRoutes } from '../../device/abilities.ts';
 import type { BoundDevice } from '../../device/adapter.ts';
+import { allOf } from '../../device/in-parallel.ts';
 import { prove } from '../../device/proof/prove.ts';
 import { requestedAttributes } from '../../device/properties/kept-protection.ts';
-import { kindName, type Obstacle, type Trial, type TrialRequest, type Tried } from '../../device/trial.ts';
+import {
+  kindName,
+  type Obstacle,
+  type Trial,
+  type TrialKind,
+  type TrialRequest,
+  type Tried,
+} from '../../device/trial.ts';
 import type { Playbook, Scope } from '../../playbook/model.ts';
 import { losesHmacType } from '../../primitives/keys/allowed-losses.ts';
 import { type KeyRecord, keyAttributes, usageOf } from '../../primitives/keys/key-record.ts';
@@ -23,6 +31,11 @@ type Request = Omit<TrialRequest, 'salt' | 'methods'>;
 type Outcome = Obstacle | Omit<Extract<Trial, { result: 'works' }>, 'kind' | 'mechanism'>;
 
 const GENERIC_SECRET = { type: 'generic-secret', algorithm: undefined } as const;
+
+/** One trial speaks for all keys of this kind. */
+export function trialKindOf({ class: keyClass, type, bits, curve, algorithm, attributes }: KeyRecord): TrialKind {
+  return { class: keyClass, type, bits, curve, algorithm, usage: usageOf(attributes) };
+}
 
 export interface Trying {
   readonly playbook: Playbook;
@@ -85,9 +98,8 @@ export class Trials {
       const first = isUnderAes ? context.routes.find((each) => each.wrap?.block === 'prepare' && each.unwrap) : route;
       const kekMechanism = isUnderAes && first?.mechanism ? String(templateValue(first.mechanism, scope)) : undefined;
       const pairBits = (first && wrappingPair(first, context.playbook, scope)?.bits) ?? 0;
-      const { class: keyClass, type, bits, curve, algorithm } = record;
       const args = previewArguments(unwrap, scope);
-      const own = { class: keyClass, type, bits, curve, algorithm, usage: usageOf(record.attributes) };
+      const own = trialKindOf(record);
       const kind = losesHmacType(record, args['allow-lost']) ? { ...own, ...GENERIC_SECRET } : own;
       const requested = keyAttributes(requestedAttributes(args));
       const arriving = { private: true, sensitive: true, extractable: false, ...requested };
@@ -139,7 +151,7 @@ export class Trials {
     if (!triesRoutes(to)) return stop('not-tried', target, 'is no PKCS#11 device');
     if (request.pairBits === 0) return stop('not-tried', target, 'unwraps with a key that the run does not generate');
     this.#used.add(from).add(to);
-    const pair = await to.trialPair(request.pairBits);
+    const [pair] = await allOf([to.trialPair(request.pairBits), from.prepareTrialKey(request.kind)]);
     if (pair.result === 'refused') return pair;
     // The target could not generate the wrapping key pair. It is still asked, because it may report that it lacks the
     // mechanism.

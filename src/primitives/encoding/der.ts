@@ -27,7 +27,10 @@ export function derElement(tag: number, ...parts: readonly Uint8Array[]): Uint8A
   const digits = content.length.toString(16);
   const bytes = Buffer.from(digits.length % 2 === 0 ? digits : `0${digits}`, 'hex');
   const length = content.length < 0x80 ? [content.length] : [0x80 | bytes.length, ...bytes];
-  return new Uint8Array([tag, ...length, ...content]);
+  const element = new Uint8Array(1 + length.length + content.length);
+  element.set([tag, ...length]);
+  element.set(content, 1 + length.length);
+  return element;
 }
 
 /** Returns an INTEGER from unsigned big-endian bytes, in its shortest form. */

@@ -6,7 +6,7 @@
  * point (SEC 1 §2.3.3), or with the bytes of RFC 8032 and RFC 7748. Explicit parameters and compressed points are not
  * supported.
  */
-import { createPublicKey, generateKeyPair, type KeyPairKeyObjectResult } from 'node:crypto';
+import { createPublicKey, ECDH, generateKeyPair, type KeyPairKeyObjectResult } from 'node:crypto';
 import { promisify } from 'node:util';
 import { contentOf, derElement, elementsOf, TAG } from '../encoding/der.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
@@ -54,6 +54,14 @@ export function barePoint(name: NamedCurve, point: Uint8Array): Uint8Array | nul
 /** DER of the object identifier id-ecPublicKey (RFC 5480 §2.1.1). */
 export const EC_PUBLIC_KEY: Uint8Array = Buffer.from('06072a8648ce3d0201', 'hex');
 
+const OPENSSL_NAMES: Readonly<Partial<Record<NamedCurve, string>>> = {
+  'P-192': 'prime192v1',
+  'P-224': 'secp224r1',
+  'P-256': 'prime256v1',
+  'P-384': 'secp384r1',
+  'P-521': 'secp521r1',
+};
+
 /** Returns SubjectPublicKeyInfo (DER). Throws `argument-invalid` if `point` is not a point on the curve. */
 export function spkiFromPoint(name: NamedCurve, point: Uint8Array): Uint8Array {
   const bare = barePoint(name, point);
@@ -61,8 +69,9 @@ export function spkiFromPoint(name: NamedCurve, point: Uint8Array): Uint8Array {
   const algorithm = derElement(TAG.SEQUENCE, ...(hasPoint(name) ? [EC_PUBLIC_KEY] : []), parametersOf(name));
   const spki = derElement(TAG.SEQUENCE, algorithm, derElement(TAG.BIT_STRING, Uint8Array.of(0), bare));
   try {
-    // OpenSSL checks that the point is on the curve.
-    createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
+    // Both calls let OpenSSL check the key, but the first one is fifteen times faster.
+    if (hasPoint(name)) ECDH.convertKey(bare, OPENSSL_NAMES[name] ?? name);
+    else createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
     return spki;
   } catch (cause) {
     throw noPoint(name, cause);

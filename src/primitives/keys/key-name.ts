@@ -23,15 +23,22 @@ export function formsOfName(name: string): readonly string[] {
   return latest.forms;
 }
 
+/** The hex of printable ASCII without spaces. Thousands of keys have such labels, which have only one form. */
+const PLAIN_LABEL = /^(?:2[1-9a-f]|[3-6][0-9a-f]|7[0-9a-e])*$/;
+
+function formOfLabel(label: string): string {
+  if (PLAIN_LABEL.test(label)) return `label ${label}`;
+  const text = Buffer.from(label, 'hex').toString();
+  // A label that is not UTF-8 has no other form.
+  return labelHex(text) === label ? labelForm(text) : `label ${label}`;
+}
+
 /**
  * Returns the forms of the key's own label and id. A key has the name if one of its forms is among those of the name.
  */
 export function formsOfKey({ label, id }: Pick<Locator, 'label' | 'id'>): readonly string[] {
-  const text = Buffer.from(label, 'hex').toString();
-  // A label that is not UTF-8 has no other form.
-  const ofLabel = labelHex(text) === label ? labelForm(text) : `label ${label}`;
   // The ids of AWS KMS have hyphens.
-  return [...(label === '' ? [] : [ofLabel]), ...(id === '' ? [] : [`id ${id.replaceAll('-', '')}`])];
+  return [...(label === '' ? [] : [formOfLabel(label)]), ...(id === '' ? [] : [`id ${id.replaceAll('-', '')}`])];
 }
 
 /**
@@ -40,9 +47,8 @@ export function formsOfKey({ label, id }: Pick<Locator, 'label' | 'id'>): readon
  * key can have that very label, so these forms count only in a row that also has the id.
  */
 export function formsOfShownLabel({ label }: Pick<Locator, 'label'>): readonly string[] {
+  if (PLAIN_LABEL.test(label)) return [];
   const bytes = Buffer.from(label, 'hex');
-  // Thousands of keys have labels of plain ASCII.
-  if (bytes.every((byte) => byte > 0x20 && byte < 0x7f)) return [];
   const start = labelText(bytes.subarray(0, bytes.includes(0) ? bytes.indexOf(0) : undefined).toString('hex'));
   const shown = [start?.trim() ?? '', labelText(label) === undefined ? label : ''];
   return shown.filter((text) => text !== '' && labelHex(text) !== label).map(labelForm);

@@ -185,10 +185,12 @@ export function locatorDigest(locator: Locator): string {
     .toString('hex', 0, 8);
 }
 
+const STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true });
+
 /** Returns the label as text if it is UTF-8 without control characters, else undefined. */
 export function labelText(labelHex: string): string | undefined {
   try {
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(Buffer.from(labelHex, 'hex'));
+    const text = STRICT_UTF8.decode(Buffer.from(labelHex, 'hex'));
     // biome-ignore lint/suspicious/noControlCharactersInRegex: this finds control characters, because they must not reach a terminal
     return /[\u0000-\u001f\u007f-\u009f]/.test(text) ? undefined : text;
   } catch {
@@ -371,6 +373,8 @@ export interface KeyRef {
   readonly earlierMaterial?: string;
   /** Only in previews: the plan sends a throw-away key of this kind, so the device need not guess what it can wrap. */
   readonly isTried?: true;
+  /** Only in the previews of a survey: the command leaves this key alone, so its successor needs no trial. */
+  readonly isUnselected?: true;
   /** Only in previews: the attributes that earlier steps of the run will have changed. */
   readonly changes?: KeyAttributes;
 }

@@ -3,6 +3,7 @@
  * PEM, the numbers that PKCS#11 uses for RSA keys, and the lines of OpenSSH. `curve.ts` has the points of EC keys.
  */
 import { createPublicKey, hash, type KeyObject } from 'node:crypto';
+import { derElement, derInteger, TAG } from '../encoding/der.ts';
 import { pemBlock } from '../encoding/pem.ts';
 import { KeyferryError } from '../errors/keyferry-error.ts';
 import { spkiFromPoint } from './curve.ts';
@@ -60,22 +61,16 @@ function rememberingRecent<Result>(read: (text: string) => Result): (text: strin
   };
 }
 
+/** DER of the algorithm rsaEncryption with its empty parameters (RFC 3279 §2.3.1). */
+const RSA_ALGORITHM = Buffer.from('300d06092a864886f70d0101010500', 'hex');
+
 /** Returns SubjectPublicKeyInfo (DER). Throws `argument-invalid` if the numbers are not an RSA key. */
 export function spkiFromRsa(numbers: RsaNumbers): Uint8Array {
-  // OpenSSL accepts an empty modulus, so it is checked here.
   if (modulusBits(numbers.modulus) < 512 || withoutLeadingZeros(numbers.exponent).length === 0) {
     throw new KeyferryError('argument-invalid', 'The modulus and exponent are not an RSA public key.');
   }
-  const jwk = {
-    kty: 'RSA',
-    n: base64url(withoutLeadingZeros(numbers.modulus)),
-    e: base64url(withoutLeadingZeros(numbers.exponent)),
-  };
-  try {
-    return new Uint8Array(createPublicKey({ key: jwk, format: 'jwk' }).export({ type: 'spki', format: 'der' }));
-  } catch (cause) {
-    throw new KeyferryError('argument-invalid', 'The modulus and exponent are not an RSA public key.', { cause });
-  }
+  const key = derElement(TAG.SEQUENCE, derInteger(numbers.modulus), derInteger(numbers.exponent));
+  return derElement(TAG.SEQUENCE, RSA_ALGORITHM, derElement(TAG.BIT_STRING, Uint8Array.of(0), key));
 }
 
 /** Throws `argument-invalid` if the key is not an RSA public key. */

@@ -77,6 +77,8 @@ class Stopped extends Error {
 interface SessionKey {
   readonly handle: Handle;
   readonly spki?: Uint8Array | undefined;
+  /** Only for an RSA pair, which can take a device many seconds to generate: the handles of its two halves. */
+  readonly rsaHalves?: readonly Handle[] | undefined;
 }
 
 const TRIALS = new WeakMap<Token['login'], RouteTrials>();
@@ -88,11 +90,15 @@ export function trialsOf(token: Token): RouteTrials {
   return trials;
 }
 
+/** Destroys all that the trials have left on the token. */
+export const endAllTrials = async (token: Token): Promise<void> => await TRIALS.get(token.login)?.end(false);
+
 /** The trials of one login. They share their wrapping keys and throw-away keys until `end` destroys them. */
 export class RouteTrials {
   readonly #token: Token;
-  readonly #keys = new Answers<Tried<SessionKey>>();
-  readonly #handles: Handle[] = [];
+  #keys = new Answers<Tried<SessionKey>>();
+  readonly #rsaPairs = new Map<string, SessionKey>();
+  #handles: Handle[] = [];
 
   constructor(token: Token) {
     this.#token = token;
@@ -101,6 +107,11 @@ export class RouteTrials {
   /** Returns the public key (SPKI) of the pair under which this token receives keys. */
   pair(bits: number): Promise<Tried<Uint8Array>> {
     return this.#part(async () => (await this.#wrappingPair(bits)).spki ?? new Uint8Array());
+  }
+
+  /** Generates the throw-away key before `send` needs it. `send` reports a refusal. */
+  async prepare(kind: TrialKind): Promise<void> {
+    await this.#part(() => this.#throwAwayKey(kind));
   }
 
   send(request: TrialRequest, publicKey: Uint8Array): Promise<Tried<SentKey>> {
@@ -156,10 +167,15 @@ export class RouteTrials {
     });
   }
 
-  async end(): Promise<void> {
+  /** With `keepsRsaPairs`, these pairs stay for the trials of later plans. */
+  async end(keepsRsaPairs: boolean): Promise<void> {
     const token = this.#token;
-    TRIALS.delete(token.login);
-    await allOf(this.#handles.map((handle) => discard(token, handle).finally(() => token.cache.forget(handle))));
+    if (!keepsRsaPairs) this.#rsaPairs.clear();
+    const kept = [...this.#rsaPairs.values()].flatMap(({ rsaHalves = [] }) => rsaHalves);
+    const ended = this.#handles.filter((handle) => !kept.includes(handle));
+    this.#handles = kept;
+    this.#keys = new Answers();
+    await allOf(ended.map((handle) => discard(token, handle).finally(() => token.cache.forget(handle))));
   }
 
   async #part<Value>(work: () => Promise<Value>): Promise<Tried<Value>> {
@@ -214,8 +230,11 @@ export class RouteTrials {
 
   /** Creates each key once. Its refusal holds for all trials that need the key. */
   async #once(name: string, create: () => Promise<SessionKey>): Promise<SessionKey> {
+    const pair = this.#rsaPairs.get(name);
+    if (pair !== undefined) return pair;
     const answer = await this.#keys.get(this, name, () => this.#part(create));
     if (answer.result !== 'works') throw new Stopped(answer);
+    if (answer.value.rsaHalves !== undefined) this.#rsaPairs.set(name, answer.value);
     return answer.value;
   }
 
@@ -381,7 +400,7 @@ export class RouteTrials {
     );
     const handle = this.#keep(pair.privateKey);
     const [spki] = await allOf([spkiAt(token, this.#keep(pair.publicKey), 'public'), alsoRead?.(handle)]);
-    return { handle, spki };
+    return { handle, spki, rsaHalves: kind.type === 'rsa' ? [handle, pair.publicKey] : undefined };
   }
 
   #mechanism(verb: Verb, name: string): ResolvedWrap {

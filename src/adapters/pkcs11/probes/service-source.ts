@@ -1,4 +1,4 @@
-/** Tests whether the device wraps a kind of key as a key service takes it. A mechanism counts only if a test proves it. */
+/** Tests whether the device wraps a kind of key as a key service takes it. Only a proven mechanism counts. */
 import { type KeyKind, serviceWrapsFor } from '../../../primitives/keys/service-wraps.ts';
 import type { Abilities, ResolvedWrap } from '../abilities.ts';
 import { privateKeyRefusal } from '../actions/wrap-checks.ts';

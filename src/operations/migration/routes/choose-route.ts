@@ -4,10 +4,12 @@
  * this answer, and `overview` by the one that the last check has recorded.
  */
 
+import { triesRoutes } from '../../../device/abilities.ts';
 import { isKind } from '../../../device/adapter.ts';
 import { dossierOf } from '../../../gate/assessment/dossier.ts';
 import { objectionTo } from '../../../gate/assessment/recorded.ts';
 import { foreseeKey } from '../../../gate/needs/key-itself.ts';
+import { trialKindOf } from '../../../plan/wrapping/trials.ts';
 import { ROUTING_KINDS } from '../../../playbook/answers/decision-kinds.ts';
 import { ROUTES, routesBetween } from '../../../playbook/shipped.ts';
 import { replacingStageOf, STAGES } from '../../../playbook/stages.ts';
@@ -28,6 +30,7 @@ import { decidedKeys, listingOf, type OpenMigration } from '../progress.ts';
 import { playbookOf } from '../stages/playbook-changes.ts';
 import { givenInputs, planStage, type Stage } from '../stages/stage.ts';
 import { hasSuccessor, isReplaced, type Refusal, replacingStage, type SurveyedKey } from '../survey/survey.ts';
+import type { DeviceSurvey } from '../survey/survey-device.ts';
 
 /** `playbook` is the shipped one whose stage takes the key. For a key without a route, its plan shows the block. */
 export type Route =
@@ -206,8 +209,24 @@ function completing({ mover }: OpenMigration, { record }: SurveyedKey, { listed,
     : undefined;
 }
 
-/** True for a key of a later wave that moves without a doubt. Only a plan can judge a new name or a recorded block. */
-export function movesAsSurveyed(key: SurveyedKey, ledger: Ledger): boolean {
+/**
+ * Returns the keys of later waves that move without a doubt. They have had no trials, so between two tokens a chosen
+ * key of the same kind must have passed its own.
+ */
+export function keysThatWillMove(
+  laterKeys: readonly SurveyedKey[],
+  { source, targets, chosen }: Pick<DeviceSurvey, 'source' | 'targets'> & { readonly chosen: readonly SurveyedKey[] },
+  ledger: Ledger,
+): readonly SurveyedKey[] {
+  const moving = laterKeys.filter((key) => movesAsSurveyed(key, ledger));
+  if (moving.length === 0 || ![source, ...targets].every(({ device }) => triesRoutes(device))) return moving;
+  const routeOf = ({ record, by }: SurveyedKey): string => JSON.stringify([by, trialKindOf(record)]);
+  const tried = new Set(chosen.filter(hasDirectMove).map(routeOf));
+  return moving.filter((key) => tried.has(routeOf(key)));
+}
+
+/** Only a plan can judge a new name or a recorded block. */
+function movesAsSurveyed(key: SurveyedKey, ledger: Ledger): boolean {
   const { record } = key;
   const { blocked, cause } = objectionTo(ledger, record) ?? {};
   const hasNewName = ledger.choicesOf(record.locator.serial).some((choices) => choices.newNameOf(namedKey(record)));

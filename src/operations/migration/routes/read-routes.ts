@@ -5,11 +5,12 @@ import { operatorError } from '../../../primitives/errors/or-error.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import type { Caller, SessionOptions } from '../../caller.ts';
 import { ledgerIn } from '../../project/read-ledger.ts';
+import { surveyMigration } from '../planning/survey-migration.ts';
 import { type OpenMigration, openMigration } from '../progress.ts';
 import { keyStages, objectStages, routeKeys } from '../stages/find-stages.ts';
 import { planStage } from '../stages/stage.ts';
 import type { SurveyedKey } from '../survey/survey.ts';
-import { type DeviceSurvey, surveyDevice } from '../survey/survey-device.ts';
+import type { DeviceSurvey } from '../survey/survey-device.ts';
 import { chooseRoutes, type Route } from './choose-route.ts';
 import { MAX_PLANNED_OBJECTS, type ObstacleOf } from './obstacles.ts';
 
@@ -32,9 +33,9 @@ const neverRuns = (): never => {
 };
 
 async function plannedRoutes(work: OpenMigration, survey: DeviceSurvey | undefined) {
-  const { caller, migration, options } = work;
+  const { options } = work;
   const ledger = await ledgerIn(options.home, options);
-  const surveyed = survey ?? (await surveyDevice(caller, migration.from, { ...options, to: [migration.to] }, ledger));
+  const surveyed = survey ?? (await surveyMigration(work, ledger));
   const routed = await routeKeys(work, surveyed, { ledger, leave: work.decisions.leave });
   if (survey === undefined || survey.keys.length <= MAX_PLANNED_OBJECTS) {
     const objects = survey === undefined ? await objectStages(work, routed) : [];

@@ -3,7 +3,6 @@
 import { basename } from 'node:path';
 import { isKind } from '../../../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../../../device/migration-abilities.ts';
-import { isConstantSerial } from '../../../device/serial-numbers.ts';
 import { goneEntries } from '../../../gate/names/renamed-keys.ts';
 import { listedName, objectIn } from '../../../plan/selection/listed-keys.ts';
 import type { Playbook } from '../../../playbook/model.ts';
@@ -22,17 +21,16 @@ import { renameNotes } from '../../../records/identity/rename-notes.ts';
 import type { LeaveList } from '../../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../../records/ledger/ledger.ts';
 import type { Listing } from '../../../records/plans/key-list.ts';
-import { refuseSwappedDevices, requireOtherDevices } from '../../devices/swapped-devices.ts';
-import { requireDecisions } from '../../project/decision-mistakes.ts';
 import { ledgerIn } from '../../project/read-ledger.ts';
 import { sharedLabelsOf } from '../../status/followed-migration.ts';
 import type { Task } from '../../status/tasks.ts';
 import { foreseenTasks } from '../planning/foresight.ts';
 import { lateCorrections } from '../planning/late-corrections.ts';
 import { recordPlannedAnswers, voidConsents } from '../planning/plan-answers.ts';
+import { surveyMigration } from '../planning/survey-migration.ts';
 import { chosenKeys, decidedKeys, type OpenMigration } from '../progress.ts';
 import { followedBy } from '../result.ts';
-import { chooseRoutes, movesAsSurveyed, type Route, type Routes, stageFor } from '../routes/choose-route.ts';
+import { chooseRoutes, keysThatWillMove, type Route, type Routes, stageFor } from '../routes/choose-route.ts';
 import { cloningNotes } from '../routes/cloned-keys.ts';
 import { dispositionNotices } from '../routes/disposition-notices.ts';
 import { isChosenBy, routesOfHeldVersions, SeenVersions, versionsAlong } from '../routes/key-versions.ts';
@@ -40,7 +38,7 @@ import { leftKeysNotice } from '../routes/left-keys.ts';
 import { isListed, listedIn, loneObjects } from '../routes/listed-objects.ts';
 import { Obstacles } from '../routes/obstacles.ts';
 import { replacingStage, type SurveyedKey } from '../survey/survey.ts';
-import { type DeviceSurvey, surveyDevice } from '../survey/survey-device.ts';
+import type { DeviceSurvey } from '../survey/survey-device.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
 import { playbookOf } from './playbook-changes.ts';
 import { type Explained, givenInputs, planStage, type Stage } from './stage.ts';
@@ -93,19 +91,12 @@ export async function findKeyStages(
   const { migration, options } = work;
   const ledger = await ledgerIn(options.home, options);
   await requireEscrowDevice(work, ledger);
-  const survey = await surveyDevice(work.caller, migration.from, { ...options, to: [migration.to] }, ledger);
-  // Two tokens of some modules have the same number, and the plans explain how to tell those apart.
-  if (!isConstantSerial(survey.source.description.serial)) requireOtherDevices(survey.source, survey.targets, 'done');
-  refuseSwappedDevices(ledger, survey.source, survey.targets);
+  const survey = await surveyMigration(work, ledger);
   const records = survey.keys.map(({ record }) => record);
   const { serial } = survey.source.description;
-  ledger.noteName({ name: migration.from, serial });
-  work.surveyed.serial = serial;
   work.surveyed.sharedLabels = sharedLabelsOf(records.map(({ locator }) => locator));
   work.surveyed.hasGoneKeys = goneEntries({ ledger, old: survey.source, keys: records }).length > 0;
   const followed = await followedBy(work, ledger);
-  const old = { name: migration.from, serial, keys: records, otherObjects: () => loneObjects(work) };
-  const trustNotes = await requireDecisions(followed.choices, old, ledger);
   await recordPlannedAnswers(work, survey, { ledger, isForFile: witness?.isForFile === true });
   const routed = await routeKeys(work, survey, { ledger, leave });
   const { listed, isNeeded, chosen, routes, obstacles } = routed;
@@ -123,7 +114,7 @@ export async function findKeyStages(
   // A command that goes on has these notes in its check.
   if (options.dryRun)
     for (const note of [
-      ...trustNotes,
+      ...survey.trustNotes,
       ...renameNotes(
         ledger,
         [survey.source, ...survey.targets].map(({ settings, description }) => ({
@@ -141,7 +132,8 @@ export async function findKeyStages(
         reason: route.kind === 'none' ? route.reason : reason,
       });
   const laterKeys = options.wave === undefined ? [] : survey.keys.filter((key) => !routes.has(key));
-  for (const key of laterKeys) if (movesAsSurveyed(key, ledger)) obstacles.noteRoute(keptName(key.record.locator));
+  for (const { record } of keysThatWillMove(laterKeys, { ...survey, chosen }, ledger))
+    obstacles.noteRoute(keptName(record.locator));
   const manifests = new Map<StageName, ListedManifest>();
   for (const name of ['data', 'deks'] as const) {
     const [path, other] = name === 'data' ? [migration.data, migration.deks] : [migration.deks, migration.data];

@@ -46,7 +46,7 @@ import { recordWorking, workingAgainNote, worksAgain } from '../../../records/le
 import { hasCause } from '../../../records/plans/causes.ts';
 import { listedRecord } from '../../../records/plans/digest.ts';
 import type { PlanItem } from '../../../records/plans/model.ts';
-import type { Caller, SessionOptions } from '../../caller.ts';
+import type { Caller, ReadingDisplay, SessionOptions } from '../../caller.ts';
 import { deviceOpener, namedDevice, openDevices } from '../../devices/open-devices.ts';
 import { editedCopies, readPlaybook } from '../../project/named-playbook.ts';
 import { packagedPlaybook, packageVersion } from '../../project/package-files.ts';
@@ -81,13 +81,27 @@ export interface DeviceSurvey {
   readonly objects?: readonly OtherObject[] | null;
 }
 
-/** `to` has the names of the destinations. All devices are closed again when this resolves. */
-export async function surveyDevice(
+interface SurveyOptions extends SessionOptions, Pick<MakePlanOptions, 'needsTrial'> {
+  /** The names of the destinations. */
+  readonly to: readonly string[];
+  readonly withObjects?: boolean;
+  /** The input `wrapping_bits` of a migration, so that its stages can use the pair of the survey's trials. */
+  readonly wrappingBits?: string | undefined;
+  /** The keys of the device, if the command has listed them already. */
+  readonly listedKeys?: readonly KeyRecord[];
+}
+
+export interface SurveyedDevices extends Pick<DeviceSurvey, 'source' | 'targets'> {
+  readonly display: ReadingDisplay;
+}
+
+/** All devices are closed again when this resolves. */
+export async function withSurveyedDevices<Result>(
   caller: Caller,
   name: string,
-  options: SessionOptions & { readonly to: readonly string[]; readonly withObjects?: boolean },
-  knownLedger?: Ledger,
-): Promise<DeviceSurvey> {
+  options: SurveyOptions,
+  work: (devices: SurveyedDevices) => Promise<Result>,
+): Promise<Result> {
   const file = await readDevices(options);
   if (options.to.includes(name)) {
     throw new KeyferryError('usage', `${name} is the surveyed device, so it cannot be a destination.`);
@@ -103,17 +117,42 @@ export async function surveyDevice(
   try {
     const [source, ...targets] = [...devices.values()];
     if (source === undefined) throw new Error(`device "${name}" was opened and is not there`);
+    return await work({ source, targets, display });
+  } finally {
+    display.stop();
+    await close();
+  }
+}
+
+/** Uses no key, unless the ledger must recognise one that has been renamed. */
+export async function listKeys(
+  { source, targets, display }: SurveyedDevices,
+  ledger: Ledger,
+): Promise<readonly KeyRecord[]> {
+  const keys: KeyRecord[] = [];
+  for await (const batch of source.device.inventory({ kcv: false }))
+    display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
+  await followRenamedKeys({ ledger, old: source, keys, hasPublicKeys: true, others: targets });
+  return keys;
+}
+
+export function surveyDevice(
+  caller: Caller,
+  name: string,
+  options: SurveyOptions,
+  knownLedger?: Ledger,
+): Promise<DeviceSurvey> {
+  return withSurveyedDevices(caller, name, options, async (devices) => {
+    const { source, targets, display } = devices;
     const ledger = knownLedger ?? (await ledgerIn(options.home, options));
     const adapter = await adapterOf(source.settings, []);
     const { trials = new Map() } = caller;
     // The plans come first, so that their records and those of the survey are never in memory together.
     const routes = new Map<BoundDevice, Pick<Destination, 'planned' | 'throughFiles'>>();
-    for (const target of targets)
-      routes.set(target, await routesTo(source, target, { options, ledger, onProgress: display.show, trials }));
-    const keys: KeyRecord[] = [];
-    for await (const batch of source.device.inventory({ kcv: false }))
-      display.show(keys.push(...batch.filter((key) => !ledger.isOfDestroyedPair(key)).map(listedRecord)), null);
-    await followRenamedKeys({ ledger, old: source, keys, hasPublicKeys: true, others: targets });
+    const { needsTrial } = options;
+    const planning = { options, ledger, onProgress: display.show, trials, needsTrial };
+    for (const target of targets) routes.set(target, await routesTo(source, target, planning));
+    const keys = options.listedKeys ?? (await listKeys(devices, ledger));
     // A migration brings its ledger, and its check records these keys.
     const working = knownLedger === undefined ? keys.filter((key) => worksAgain(key, ledger)) : [];
     if (working.length > 0) {
@@ -136,7 +175,7 @@ export async function surveyDevice(
         name: target.settings.name,
         cloning: cloning ?? null,
         lacksReencryption: !canReencryptFiles(source.settings, target.settings),
-        successors: await successorsOn(source, target, { keys, certificates, ledger }, refused),
+        successors: await successorsOn(source, target, { keys, certificates, ledger, needsTrial }, refused),
         ...found,
       });
     }
@@ -156,10 +195,7 @@ export async function surveyDevice(
     const all = await otherObjectsOf(source);
     const destroyed = ledger.destroyedPairs(source.description.serial);
     return { ...found, objects: all?.filter((object) => standsAlone(object, ledger, destroyed)) ?? null };
-  } finally {
-    display.stop();
-    await close();
-  }
+  });
 }
 
 /**
@@ -230,7 +266,7 @@ async function routesTo(
   {
     options,
     ...planning
-  }: { readonly options: SessionOptions } & Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials'>,
+  }: { readonly options: SurveyOptions } & Pick<MakePlanOptions, 'ledger' | 'onProgress' | 'trials' | 'needsTrial'>,
 ): Promise<Pick<Destination, 'planned' | 'throughFiles'>> {
   const all = routesBetween(source.settings, target.settings);
   // An edited copy in this folder may ask for approvals, which another playbook would leave out.
@@ -245,6 +281,8 @@ async function routesTo(
     const playbook = await readPlaybook(fileURLToPath(packagedPlaybook(`${by}.yaml`)));
     // With an empty prefix, the playbook selects all keys.
     const given: Record<string, string> = 'prefix' in playbook.inputs ? { prefix: '' } : {};
+    if (options.wrappingBits !== undefined && 'wrapping_bits' in playbook.inputs)
+      given.wrapping_bits = options.wrappingBits;
     const ports = { env: {}, prompt: () => Promise.reject(new Error('a packaged playbook asked for a secret')) };
     const from = playbook.over?.kind === 'keys' ? playbook.over.from : null;
     const roles = Object.keys(playbook.devices);
@@ -325,7 +363,12 @@ const GENERATIONS = [
 async function successorsOn(
   source: BoundDevice,
   target: BoundDevice,
-  { keys, certificates, ledger }: Required<Pick<SurveyRequest, 'keys' | 'certificates' | 'ledger'>>,
+  {
+    keys,
+    certificates,
+    ledger,
+    needsTrial,
+  }: Required<Pick<SurveyRequest, 'keys' | 'certificates' | 'ledger'>> & Pick<SurveyOptions, 'needsTrial'>,
   refused: ReadonlyMap<KeyRecord, unknown>,
 ): Promise<Destination['successors']> {
   const successors = new Map<string, Successor>();
@@ -353,7 +396,8 @@ async function successorsOn(
     const calls = await inParallel(staying, keysAtOnce([source, target]), async (key) => {
       const { id } = await ownIdOf(key, { source, target });
       const newName = withAliasName(key, id ? { id } : undefined);
-      return { like: { ...keyRefOf(key, source.settings.name), ...(newName && { newName }) } };
+      const unselected = needsTrial?.(key) === false && ({ isUnselected: true } as const);
+      return { like: { ...keyRefOf(key, source.settings.name), ...(newName && { newName }), ...unselected } };
     });
     const answers = await target.device.preview(action, calls, null);
     await inParallel(staying.entries(), keysAtOnce([target]), async ([index, old]) => {

@@ -88,7 +88,7 @@ function successorOf(token: Token, args: Args): NewPair | string {
 
 async function findingsFor(token: Token, args: Args): Promise<readonly Finding[]> {
   const finding = await findingFor(token, args);
-  if (finding.level !== 'note') return [finding];
+  if (finding.level !== 'note' || args.like.isUnselected) return [finding];
   const { locator, record } = args.like;
   return [
     ...(await restrictionFindings(token, { ...locator, isGenerated: true }, args)),

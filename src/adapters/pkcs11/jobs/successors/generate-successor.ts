@@ -113,6 +113,7 @@ async function findingsFor(token: Token, existing: Existing, args: Args): Promis
   // On other tokens, src/plan/target/name-findings.ts decides whether two keys may share an id.
   if (other !== undefined && token.uniqueIds)
     return [nameTaken(`id ${locator.id} on ${token.name} belongs to another key: ${inWords(other[0])}; ${RENAME}`)];
+  if (args.like.isUnselected) return [successorNote(successor)];
   const kind = { class: 'secret', type: successor.type, isGenerated: true } as const;
   return [
     ...(await restrictionFindings(token, kind, args)),
