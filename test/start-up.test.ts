@@ -95,11 +95,10 @@ describe('keyferry --help', () => {
     const program = createProgram({ io: {} } as Shell);
     const commands = program.createHelp().visibleCommands(program);
     const lines = overviewHelp(1000).split('\n');
-    const described = commands.filter((each) => lines.includes(`  ${each.name().padEnd(10)}${each.summary()}`));
-    const others = commands.filter((each) => !described.includes(each)).map((each) => each.name());
-    expect(lines.filter((line) => line.startsWith('  '))).toHaveLength(described.length);
+    const described = commands.map((each) => `  ${each.name().padEnd(18)}${each.summary()}`);
+    expect(lines.filter((line) => line.startsWith('  ')).sort()).toEqual(described.sort());
+    expect(described.filter((line) => line.length > 80)).toEqual([]);
     expect(lines.slice(0, 2)).toEqual([`Usage: keyferry ${program.usage()}`, program.description()]);
-    expect(lines).toContain(`More commands: ${others.join(', ')}`);
     expect(lines).toContain(`Options of every command: ${program.options.map(({ flags }) => flags).join('  ')}`);
   });
 });

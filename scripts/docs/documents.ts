@@ -8,6 +8,7 @@ import { deviceTable } from './device-table.ts';
 import { generateDevicesFileDocs } from './devices-file-docs.ts';
 import { type GeneratedFile, generateErrorDocs } from './error-docs.ts';
 import { generateFindingDocs } from './finding-docs.ts';
+import { generateGlossary } from './glossary-docs.ts';
 import { inputTable } from './input-docs.ts';
 import { generateLimitDocs } from './limit-docs.ts';
 import { generateLossDocs } from './loss-docs.ts';
@@ -29,6 +30,7 @@ export function generateDocuments(): readonly GeneratedFile[] {
     generatePlaybookDocs(),
     generateMigrationDocs(INPUTS),
     generateFindingDocs(),
+    generateGlossary(),
     generateLimitDocs(),
     generateLossDocs(),
     generateReadme(),

@@ -9,7 +9,7 @@ export const EXIT_CODES: ReadonlyMap<number, string> = new Map([
   [2, 'The command line, a playbook or another file that you wrote has a mistake.'],
   [3, 'keyferry refuses the plan, or some keys in it. It has not touched these keys.'],
   [4, 'keyferry waits for a person, for example for a signature or a decision.'],
-  [5, 'A verification has failed, or `check` has found that you still need the old device.'],
+  [5, 'You still need the old device, as `check` has found, or a verification has failed.'],
   [6, 'Another process is working on the same run or on the same keys.'],
   [7, 'keyferry cannot use a device. The error code says why.'],
   [

@@ -29,8 +29,12 @@ export async function runCommandLine(args: readonly string[], shell: Shell): Pro
     if (first === 'help' && Object.hasOwn(ERROR_CODES, name))
       return await (await import('./commands/explain-error.ts')).explainError(shell, name as ErrorCode);
     const commands = program.commands.map((each) => each.name());
-    if (first === 'help' && !name.startsWith('-') && name !== 'help' && !commands.includes(name))
-      return await (await import('./commands/help.ts')).help(shell, name, commands);
+    if (first === 'help' && !name.startsWith('-') && name !== 'help' && !commands.includes(name)) {
+      // A term such as "can go" needs no quotes.
+      const firstOption = args.findIndex((word) => word.startsWith('-'));
+      const term = args.slice(1, firstOption < 0 ? undefined : firstOption).join(' ');
+      return await (await import('./commands/help.ts')).help(shell, term, commands);
+    }
     await program.parseAsync(args, { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
@@ -157,7 +161,7 @@ export function createProgram(shell: Shell): Command {
     })
     .helpOption('-h, --help', 'show this help')
     .addHelpCommand(
-      new Command('help').argument('[COMMAND]').summary('explain a command, playbook, action, finding or error code'),
+      new Command('help').argument('[COMMAND]').summary('explain a command, playbook, column, word or error code'),
     )
     .version(packageVersion(), '-V, --version', 'show the version');
   addCommonOptions(program);

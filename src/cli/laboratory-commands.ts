@@ -82,7 +82,7 @@ export function addLaboratoryCommands(program: Command, shell: Shell): void {
   const [tool = '', otherTool = '', currentTool = ''] = Object.keys(CONSOLE_TOOLS);
   program
     .command('runbook')
-    .summary("write a plan as commands of the vendors' tools, to carry it out by hand")
+    .summary("write a plan as commands of the vendors' tools")
     .description(
       "Writes a plan as what people type into the vendors' own tools: part by part, with the checks. Needs no device and changes nothing.",
     )

@@ -140,7 +140,7 @@ export function addStartCommands(program: Command, shell: Shell): void {
 export function addMigrationCommands(program: Command, shell: Shell): void {
   program
     .command('migrate')
-    .summary('bring the keys to the new device, and say what is still missing')
+    .summary('bring the keys to the new device, and say what is missing')
     .description(
       'Reads migration.yaml, shows one plan, and asks once. Then it moves keys, replaces those that are not exportable, stores certificates, ' +
         're-encrypts files, and compares both devices. It never disables or destroys a key, and it is always safe to repeat.\n' +
@@ -236,7 +236,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     .action(loading(shell, async () => (await import('./commands/keys.ts')).keys));
   program
     .command('survey')
-    .summary('show how every key of a device can move, or how to replace it')
+    .summary('show how each key can move, or how to replace it')
     .description(
       "Chooses the best route for every key of a device and says why: the key moves, the vendor's tool copies it, or a new key must replace it.\n" +
         'Also names weak keys and certificates that expire soon. Changes nothing on any device.',
@@ -386,7 +386,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .action(loading(shell, async () => (await import('./commands/run.ts')).run));
   program
     .command('worker')
-    .summary('move keys for runs that other computers have started with --journal')
+    .summary('help with the runs of other computers')
     .description(
       'Works on the runs whose journals are in a database, until it is stopped. Moves keys together with other machines, and continues a run whose machine is dead. Start one on each host that can reach the devices, each with a state directory of its own.',
     )
@@ -432,7 +432,7 @@ export function addMoveCommands(program: Command, shell: Shell): void {
     .action(loading(shell, async () => (await import('./commands/cancel.ts')).cancel));
   program
     .command('rollback')
-    .summary('undo a run, for example by deleting the copies that it has created')
+    .summary('undo a run, for example by deleting its copies')
     .description(
       'Shows which copies a run created on its devices, asks for confirmation, and deletes them: newest first, and only if nobody has changed ' +
         'them and their source keys still exist and work. Everything else stays, with a reason. An interrupted rollback continues with resume.\n' +

@@ -52,7 +52,7 @@ export function addSignatureCommands(program: Command, shell: Shell): void {
     .action(loading(shell, async () => (await import('./commands/approve.ts')).approve));
   const evidence = program
     .command('evidence')
-    .summary('write a signed folder about a run or the whole migration for an auditor')
+    .summary('write a signed folder for an auditor')
     .description(
       'Writes a folder that proves the result of a finished run to an auditor, and signs the list of its files. VERIFY.txt in the folder says ' +
         'how to check it with openssl. For a private key in an HSM, give the public key with --key: the command then says what the HSM has to sign.\n' +

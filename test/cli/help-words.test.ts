@@ -1,8 +1,10 @@
-/** `keyferry help` explains each word that a screen asks people to write. */
+/** `keyferry help` explains each column of a list, each word that a screen asks people to write, and the glossary. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { WITHOUT_SWITCH_OFF } from '../../src/device/properties/working-key.ts';
+import { SURVEY_CSV_START } from '../../src/operations/migration/survey/survey-csv.ts';
+import { GLOSSARY } from '../../src/operations/status/glossary.ts';
 import { WORD_HELP, wordHelp } from '../../src/operations/status/word-help.ts';
 import { DECISION_FIELDS } from '../../src/playbook/answers/decision-kinds.ts';
 import { readMigration } from '../../src/playbook/migration-file.ts';
@@ -21,6 +23,20 @@ test('each word of a block and each column for an answer has an entry', () => {
   expect(wordsOfBlocks()).toEqual(expect.arrayContaining(['escrow', 'deks', 'allow_changed', 'kms-usage', 'unused']));
   const words = [...wordsOfBlocks(), ...DECISION_FIELDS, WITHOUT_SWITCH_OFF, 'decisions', 'wave', 'owner', 'approval'];
   expect(words.filter((word) => wordHelp(word) === undefined)).toEqual([]);
+});
+
+test('each column that survey writes, and each column with a new name, has an entry', () => {
+  const columns = [...SURVEY_CSV_START.split(','), 'new-label', 'new-id', 'kms-key', 'adopt-successor'];
+  expect(columns.filter((column) => wordHelp(column) === undefined)).toEqual([]);
+});
+
+test('help knows each word of the glossary, also without quotes, and each has a page of the manual', async () => {
+  for (const { words, page } of GLOSSARY) {
+    expect([page, existsSync(join(REPOSITORY, 'docs', page))]).toEqual([page, true]);
+    for (const word of words) expect([word, (await keyferry(['help', ...word.split(' ')])).code]).toEqual([word, 0]);
+  }
+  expect((await keyferry(['help', 'can', 'go'])).stdout).toContain('safe to decommission');
+  expect((await keyferry(['help', 'sucessor'])).stderr).toContain('Did you mean successor?');
 });
 
 test('each entry has an example that migration.yaml accepts, and a page of the manual', () => {

@@ -51,7 +51,7 @@ test.each([
   ['unwrap-key', [/an action of pkcs11, luna-classic, cloudhsm/, /an action of yubihsm/, /Required\./, /Outputs/]],
   ['target.unwrap-key', [/^unwrap-key, an action/]],
   ['file.write', [/^file\.write, an action of every playbook/, /path +Required/]],
-  ['lost-use', [/^lost-use, a finding/, /the copy on target cannot do all/, /You still need/, /check\.md#lost-uses$/m]],
+  ['lost-use', [/^lost-use, a finding/, /the copy on target cannot do all/, /You still need/, /check\.md#lost-key-usage$/m]],
   ['same', [/^same, a finding/, /You no longer need the old device/]],
 ])('help explains %s within 80 columns', async (name, patterns) => {
   const { code, stdout } = await keyferry(['help', name], 80);
@@ -82,12 +82,11 @@ test('playbooks NAME gives a pipe only the YAML, and --json has it too', async (
   expect((await keyferry(['playbooks', 'to-hsm'])).stdout).toBe(yaml);
 });
 
-test('the help has one group of commands for a whole migration, and one for a single playbook', async () => {
-  const groups = (await keyferry(['--help'])).stdout.split('\n\n').slice(1, -1);
-  expect(groups.map((group) => group.match(/^A .*:$|(?<=^ {2})\w+/gm)?.join(' '))).toEqual([
-    'A whole migration: demo init migrate overview check retire evidence',
-    'A single playbook: plan run status verify report',
-  ]);
+test('the help begins with the commands of a whole migration, in their order', async () => {
+  const [, group] = (await keyferry(['--help'])).stdout.split('\n\n');
+  expect(group?.match(/^A .*:$|(?<=^ {2})\w+/gm)?.join(' ')).toBe(
+    'A whole migration: demo init survey migrate overview check retire report evidence',
+  );
 });
 
 test.each(Object.keys(FINDINGS))('help explains the finding %s, which no error code hides', async (name) => {

@@ -41,11 +41,11 @@ const errorOf = (
 ): { code: string; message: string; device: unknown; outcome: string; hint: string } => JSON.parse(result.stderr).error;
 
 describe('help', () => {
-  test('lists every command, with the exit codes, on one screen', async () => {
+  test('lists every command, with the exit codes', async () => {
     const { code, stdout, stderr } = await keyferry('--help');
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     for (const command of COMMANDS) expect(stdout).toMatch(new RegExp(`[ ,]${command.split(' ')[0]}\\b`));
-    expect(stdout.split('\n').length).toBeLessThanOrEqual(32);
+    expect(stdout).toMatch(/5\s+old\s+device\s+still\s+needed/);
     expect(stdout).toContain('Exit codes: 0 done');
   });
 

@@ -1,6 +1,6 @@
 /**
- * `keyferry help NAME` for the shipped playbooks, the actions, the findings and the words that people write. Commander
- * explains the commands.
+ * `keyferry help NAME` for the shipped playbooks, the actions, the findings, the words that people write and the
+ * glossary. Commander explains the commands.
  */
 import { fileURLToPath } from 'node:url';
 import type { ActionSpec } from '../../device/action-spec.ts';
@@ -9,6 +9,7 @@ import { loadFileJob } from '../../operations/project/file-job.ts';
 import { readPlaybook } from '../../operations/project/named-playbook.ts';
 import { packagedFile, packagedPlaybook, packagedPlaybooks } from '../../operations/project/package-files.ts';
 import { loadAdapters } from '../../operations/project/registry.ts';
+import { GLOSSARY, type GlossaryEntry, glossaryEntry } from '../../operations/status/glossary.ts';
 import { LOSS_HELP } from '../../operations/status/loss-help.ts';
 import { WORD_HELP, type WordHelp, wordHelp } from '../../operations/status/word-help.ts';
 import type { Playbook, Step } from '../../playbook/model.ts';
@@ -50,7 +51,9 @@ export async function help({ io }: Shell, name: string, commands: readonly strin
     parts.unshift(playbookLines(screen, await readPlaybook(fileURLToPath(packagedPlaybook(`${stem}.yaml`)))));
   parts.push(...FINDING_NAMES.filter((finding) => finding === name).map((finding) => findingLines(screen, finding)));
   const word = wordHelp(name);
+  const term = glossaryEntry(name);
   if (word !== undefined) parts.unshift(wordLines(screen, name, word));
+  else if (term !== undefined) parts.unshift(termLines(screen, term));
   if (parts.length > 0) return await resultLines(screen, parts.flatMap((lines) => ['', ...lines]).slice(1));
   const similar = nearest(name, [
     ...commands,
@@ -58,6 +61,7 @@ export async function help({ io }: Shell, name: string, commands: readonly strin
     ...actions.map((action) => action.name),
     ...FINDING_NAMES,
     ...Object.keys(WORD_HELP),
+    ...GLOSSARY.flatMap(({ words }) => words),
   ]);
   throw new KeyferryError(
     'usage',
@@ -120,9 +124,17 @@ function wordLines(screen: Screen, name: string, { is, text, example, page }: Wo
   return [
     laidOut(`${screen.styles.bold(name)}, ${is}`, screen.width),
     laidOut(text, screen.width),
-    '',
-    ...example.map((line) => `  ${line}`),
+    ...(example.length > 0 ? ['', ...example.map((line) => `  ${line}`)] : []),
     ...definitionLines(screen, 'Words:', /^allow.lost$/i.test(name) ? LOSS_ROWS : []),
+    '',
+    `Manual: ${packagedFile(`docs/${page}`)}`,
+  ];
+}
+
+function termLines(screen: Screen, { words, meaning, page }: GlossaryEntry): readonly string[] {
+  return [
+    screen.styles.bold(words.join(', ')),
+    laidOut(meaning, screen.width),
     '',
     `Manual: ${packagedFile(`docs/${page}`)}`,
   ];

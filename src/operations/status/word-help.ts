@@ -1,16 +1,17 @@
-/** Explains the words that screens ask people to write into `migration.yaml` or into the list of keys. */
+/** Explains the columns of a list of keys, and the words that screens ask people to write into `migration.yaml`. */
 
 export interface WordHelp {
   /** Follows the word in the heading. */
   readonly is: string;
   readonly text: string;
-  /** Lines of `migration.yaml` that use the word. */
+  /** Lines of `migration.yaml` that use the word. Empty for a column that only a list can have. */
   readonly example: readonly string[];
   /** The page of the manual, below `docs`. */
   readonly page: string;
 }
 
-const TEAMS = 'migrate/teams.md';
+const TEAMS = 'migrate/choose-keys.md';
+const DECISIONS = 'reference/decisions.md';
 const CHECK = 'finish/check.md';
 const KMS = 'devices/kms.md';
 const RETIRE = 'finish/retire.md';
@@ -31,6 +32,20 @@ const selector = (text: string, line: string): WordHelp => ({
   page: TEAMS,
 });
 
+const column = (page: string, text: string): WordHelp => ({
+  is: 'a column of the list of keys',
+  text,
+  example: [],
+  page,
+});
+
+const surveyed = (text: string): WordHelp => ({
+  is: 'a column that keyferry survey fills in for your information',
+  text,
+  example: [],
+  page: TEAMS,
+});
+
 const field = (page: string, text: string, ...example: readonly string[]): WordHelp => ({
   is: 'a field of migration.yaml',
   text,
@@ -47,28 +62,68 @@ const input = (page: string, text: string, line: string): WordHelp => ({
 
 const LEFT = ['disposition: leave', 'decided-by: Security office', 'decision-reason: the test system still needs it'];
 const DESTROYED = ['disposition: destroy', 'decided-by: Security office', 'decision-reason: a test key from 2019'];
-const TRUSTED = 'trust-statement: All verifiers have the new key, says the Web team';
+const TRUSTED = 'trust-statement: confirmed';
 
 const APPROVAL = field(
-  TEAMS,
-  'Nothing changes on a device until "quorum" approvers of the devices file have signed. They sign one saved plan for each wave, and each step of the retirement. keyferry writes their texts into the folder to-sign, and keyferry approve takes their signatures from there.',
+  'migrate/plan.md',
+  'Nothing changes on a device until "quorum" approvers of the devices file have signed. They sign one saved plan for each wave, and each step of the retirement. keyferry writes their texts into the folder to-sign, and takes their signatures from there.',
   'approval: { quorum: 2 }',
 );
 
 const TRUST = decision(
   SUCCESSORS,
-  'A successor has another public key, so a verifier that knows only the old key rejects its signatures. With this statement, a named person says why nobody needs signatures of the old key any more. The old key stays until then. The list "trust" in migration.yaml says the same, with "keys" and "statement".',
+  'A successor has another public key, so a verifier that knows only the old key rejects its signatures. The answer "confirmed" says that nobody needs signatures of the old key any more. The old key stays until then. The list "trust" in migration.yaml says the same, with "keys" and "statement".',
   TRUSTED,
 );
 
 /** The names have hyphens. Inputs are written with underscores instead. */
 export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
-  decisions: field(
+  label: column(
     TEAMS,
+    'It is the name of the key on the old device (CKA_LABEL). Together with "id" and "class", it selects the key, so do not change it. To rename the key, fill in "new-label".',
+  ),
+  id: column(
+    TEAMS,
+    'It is the id of the key on the old device (CKA_ID), in hex. It tells keys with the same label apart. In a spreadsheet, keep this column as text.',
+  ),
+  class: column(
+    TEAMS,
+    'It says what the object is: secret, private, public, certificate or data. A key pair needs only the row of its private key.',
+  ),
+  route: surveyed(
+    'It says how the key gets to the new device. "move" and "move-pair": it is copied in wrapped form. "re-encrypt" and "re-issue": it gets a successor, so its data must be converted, or its new public key must be certified. "clone": the tool of the vendor can copy it. "decide": a person must say what becomes of it. "nothing": it needs no work. "object": it is a certificate or a data object that belongs to no key.',
+  ),
+  reason: surveyed(
+    'It says why the key has its route. In a list under "leave", the column with this name has your reason for leaving the object behind.',
+  ),
+  to: surveyed(
+    'It names the device to which the key can go. In migration.yaml, the field with this name names the new device.',
+  ),
+  by: surveyed(
+    'It names the playbook, or the command of the vendor, that moves or replaces the key. In a list under "leave", the column with this name says who has decided.',
+  ),
+  concerns: surveyed(
+    'It has warnings about the old key, such as a weak algorithm or a certificate that expires soon. They do not stop the migration.',
+  ),
+  'new-label': column(
+    TEAMS,
+    'It is the label that the key gets on the new device. With an empty cell, the key keeps its label. Fill it in before you migrate, because keyferry never renames a key that has arrived.',
+  ),
+  'new-id': column(TEAMS, 'It is the id that the key gets on the new device, in hex. Fill it in before you migrate.'),
+  'kms-key': column(
+    KMS,
+    'It names a KMS key that you have created without material, by its id, its ARN or an alias. keyferry imports the old key into it, instead of creating a KMS key.',
+  ),
+  'adopt-successor': column(
+    SUCCESSORS,
+    'It names a key that an application has generated on the new device, by its label or id. keyferry records it as the successor, instead of generating one.',
+  ),
+  decisions: field(
+    DECISIONS,
     'Each entry answers questions about the keys that it selects by "keys", "wave" or "owner", as if you had filled in their rows in the list of keys. A statement or a disposition covers only the keys that the entry selected when keyferry first recorded it.',
     'decisions:',
     '  - owner: Intranet team',
-    '    elsewhere: We store no session MACs, says the Intranet team',
+    '    elsewhere: none',
   ),
   wave: selector(
     'A wave is a group of keys that move together, with --wave NAME. keyferry suggests the pilot first, then the numbered waves, and then the others.',
@@ -79,17 +134,17 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'owner: Intranet team',
   ),
   disposition: decision(
-    TEAMS,
+    DECISIONS,
     'It says what becomes of a key. "move": the key is copied or blocked, and never replaced. "replace": it gets a successor, even if it is exportable. "leave": it stays on the old device. "destroy": it gets no copy, and retire destroys it with the others, after the waiting time and the signatures. Without a disposition, keyferry moves the key if it can, and replaces a non-exportable key.',
     ...DESTROYED,
   ),
   'decided-by': decision(
-    TEAMS,
-    'It names the person or office that has chosen the disposition "leave" or "destroy". The evidence shows it.',
+    DECISIONS,
+    'It names the team or the person who has given the answer. The dispositions "leave" and "destroy" need it, and the evidence shows it.',
     ...DESTROYED,
   ),
   'decision-reason': decision(
-    TEAMS,
+    DECISIONS,
     'It says why a key has the disposition "leave" or "destroy". The evidence shows it.',
     ...DESTROYED,
   ),
@@ -103,7 +158,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   },
   destroy: {
     ...decision(
-      TEAMS,
+      DECISIONS,
       'The key gets neither a copy nor a successor. retire takes it through all three steps, with the waiting time, and the approvers find it named in their text. A listed file that needs the key still keeps it.',
       ...DESTROYED,
     ),
@@ -111,16 +166,16 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   },
   elsewhere: decision(
     CHECK,
-    'keyferry knows only the data that you have listed. With this statement, a named person says what else the old key protects, such as backups or stored MACs, and why nobody needs the key for it any more. A replaced key stays until then, and no key is destroyed without it. Under "inputs", it speaks for all keys.',
-    'elsewhere: We have no data besides the listed files, says the Archive team',
+    'keyferry knows only the data that you have listed. The answer "none" says that no other data needs the old key, not even backups or stored MACs. The answer "expendable" says that such data exists and may be lost. A replaced key stays until then, and no key is destroyed without it. Under "inputs", it speaks for all keys.',
+    'elsewhere: none',
   ),
   trust: { ...TRUST, is: 'a field of migration.yaml, and short for the column trust-statement' },
   'trust-statement': TRUST,
   statement: { ...TRUST, is: 'the text of an entry under "trust"' },
   unused: decision(
     RETIRE,
-    'keyferry cannot disable some keys, such as those of a YubiHSM, so no waiting time would reveal a forgotten application. With this statement, a named person says that no application uses the key any more. Step 2 of retire records it.',
-    'unused: All applications use the new device since 3 May, says the Payments team',
+    'keyferry cannot disable some keys, such as those of a YubiHSM, so no waiting time would reveal a forgotten application. The answer "confirmed" says that no application uses the key any more. Step 2 of retire records it.',
+    'unused: confirmed',
   ),
   'allow-lost': decision(
     'reference/allow-lost.md',
@@ -139,7 +194,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
   ),
   'kms-usage': decision(
     KMS,
-    'A key in AWS KMS has one usage for ever: SIGN_VERIFY, ENCRYPT_DECRYPT or KEY_AGREEMENT. Choose it for a private key that has several uses, and accept the loss of the others with allow-lost. The input "usage" chooses it for all keys.',
+    'A key in AWS KMS has one usage for ever: SIGN_VERIFY, ENCRYPT_DECRYPT or KEY_AGREEMENT. Choose it for a private key that has several key usages, and accept the loss of the others with allow-lost. The input "usage" chooses it for all keys.',
     'kms-usage: SIGN_VERIFY',
   ),
   subject: decision(
@@ -160,7 +215,7 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'data: data/files.csv',
   ),
   deks: field(
-    FILES,
+    'replace/data-keys.md',
     'It names a manifest of the data keys (DEKs) that are encrypted under old keys. migrate rewraps them for the new device.',
     'deks: deks.csv',
   ),
@@ -185,11 +240,14 @@ export const WORD_HELP: Readonly<Record<string, WordHelp>> = {
     'It gives a successor to each exportable key that the new device cannot take. The disposition "replace" does that for single keys.',
     'also_extractable: true',
   ),
-  type: input(
-    SUCCESSORS,
-    'It chooses the type of the successors of secret keys, if the new device lacks the old type.',
-    'type: aes-256',
-  ),
+  type: {
+    ...input(
+      SUCCESSORS,
+      'The column shows the algorithm and the length of the old key, such as aes-256. The input chooses the type of the successors of secret keys, if the new device lacks the old type.',
+      'type: aes-256',
+    ),
+    is: 'a column that keyferry survey fills in, and an input',
+  },
   domains: input(
     'devices/yubihsm.md',
     'It names the domains of new keys on a YubiHSM. Every application in these domains can use the keys, and nobody can change that later.',
