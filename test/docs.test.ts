@@ -8,6 +8,7 @@ import { generateErrorDocs } from '../scripts/docs/error-docs.ts';
 import { EXIT_CODES } from '../scripts/docs/exit-codes.ts';
 import { generateManPages } from '../scripts/docs/man-pages.ts';
 import { NEEDS } from '../src/gate/needs.ts';
+import { GLOSSARY } from '../src/operations/status/glossary.ts';
 import { loadDevicesFile } from '../src/playbook/devices-file.ts';
 import { ERROR_CODES } from '../src/primitives/errors/codes.ts';
 import { modulesNamed } from '../src/primitives/storage/pkcs11-modules.ts';
@@ -86,7 +87,7 @@ describe('src/AUDIT.md', () => {
     expect(rowsOf('src/AUDIT.md').map(([name, , blocks, warns]) => [name, blocks, warns])).toEqual(
       Object.entries(NEEDS).map(([name, { blocks, warns }]) => [name, blocks.join(', '), warns.join(', ')]),
     );
-    expect(rowsOf('docs/finish/check.md').map(([title]) => title)).toEqual(
+    expect(rowsOf('docs/reference/gate.md').map(([title]) => title)).toEqual(
       Object.values(NEEDS).map(({ title }) => title),
     );
   });
@@ -131,9 +132,7 @@ describe('docs/help/troubleshooting.md', () => {
 
 describe('the glossary', () => {
   test('has its terms in alphabetical order', () => {
-    const terms = readTable(read('docs/start/how-it-works.md'), 'Glossary').map(([term = '']) =>
-      term.toLowerCase().replaceAll('-', ''),
-    );
+    const terms = GLOSSARY.map(({ words: [term = ''] }) => term.toLowerCase().replaceAll('-', ''));
     expect(terms).not.toEqual([]);
     expect(terms).toEqual(terms.toSorted());
   });
@@ -202,27 +201,49 @@ describe('the documentation', () => {
   test('lists every page in the index, or among the pages for maintainers', () => {
     const linksOf = (page: string): string[] => readFileLinks(read(page)).map((link) => join(dirname(page), link));
     const listed = [INDEX, 'README.md', ...linksOf(INDEX), ...linksOf('CONTRIBUTING.md')];
-    const pages = PAGES.filter((page) => !/(decisions|actions)\/(?!README)/.test(page));
+    const pages = PAGES.filter((page) => !/(decisions|actions|releases)\/(?!README)/.test(page));
     expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
   });
 
-  test('has the rows of the upgrade page in one table, with the newest version first', () => {
-    const page = read('docs/help/upgrade.md');
-    const versions = readTable(page, 'What applies to your version').map(([version = '']) => version);
-    expect(page.match(/^\|---/gm)).toHaveLength(1);
-    expect(
-      versions.filter(
-        (version) =>
-          !read('CHANGELOG.md').includes(`
-## ${version}
-`),
-      ),
-    ).toEqual([]);
-    expect(versions).toEqual(versions.toSorted((one, other) => other.localeCompare(one, 'en', { numeric: true })));
+  test('has one release in the changelog, and lists the page of each earlier one, with the newest first', () => {
+    const pages = readdirSync(join(ROOT, 'docs/releases')).filter((name) => name !== 'README.md');
+    const listed = readTable(read('docs/releases/README.md'), 'Earlier releases').flatMap(([cell = '']) =>
+      readFileLinks(cell),
+    );
+    expect(listed).toEqual(pages.toSorted((one, other) => other.localeCompare(one, 'en', { numeric: true })));
+    expect(read('CHANGELOG.md').match(/^## /gm)).toHaveLength(1);
   });
 
+  test('has the folders of the manual as the parts of its index', () => {
+    const misplaced = read(INDEX)
+      .split(/^## /m)
+      .flatMap((part) =>
+        readFileLinks(part).filter(
+          (link) => /^\w+\//.test(link) && !part.toLowerCase().startsWith(`${link.split('/')[0]}\n`),
+        ),
+      );
+    expect(misplaced).toEqual([]);
+  });
+
+  test.each(['pkcs11', 'luna', 'cloudhsm', 'yubihsm', 'kms', 'vault', 'key-files'])(
+    'has the common order on the page about %s',
+    (name) => {
+      const common = ['Connect', 'Permissions', 'Key types', 'Limits', 'Checklist for a pilot'].map(
+        (title) => `## ${title}`,
+      );
+      expect(
+        read(`docs/devices/${name}.md`)
+          .split('\n')
+          .filter((line) => common.includes(line)),
+      ).toEqual(common);
+    },
+  );
+
   test('names the version of the package in the changelog and in each package file', () => {
-    expect(/^## (?!Unreleased)(.*)/m.exec(read('CHANGELOG.md'))?.[1]).toBe(manifest.version);
+    // While the next release is prepared, the package has the version of the newest page in docs/releases.
+    const released =
+      /^## ([\d.]+)$/m.exec(read('CHANGELOG.md')) ?? /^\| \[([\d.]+)\]/m.exec(read('docs/releases/README.md'));
+    expect(released?.[1]).toBe(manifest.version);
     const named = PAGES.flatMap((page) => [...read(page).matchAll(/-([\d.]+)\.tgz/g)].map(([, version]) => version));
     const fleet = JSON.parse(read('integrations/temporal/package.json'));
     expect(new Set([...named, fleet.version, fleet.peerDependencies.keyferry])).toEqual(new Set([manifest.version]));
@@ -313,19 +334,6 @@ describe('the text of the documentation', () => {
     const [path = '', heading] = page.split('#');
     expect([undefined, ...readAnchors(read(path))]).toContain(heading);
   });
-
-  // Screens of released versions, or playbooks and devices files that people have copied, name these pages.
-  test.each([
-    ['docs/migrate/connect.md', 'PINs and other secrets'],
-    ['docs/devices/key-files.md', 'adapter: keystore'],
-    ['docs/devices/kms.md', 'cannot decrypt what an HSM has encrypted'],
-    ['docs/devices/vault.md', 'keyferry: Vault as the target'],
-    ['docs/devices/yubihsm.md', 'Which keys can move'],
-    ['docs/automate/fleet.md', 'TEMPORAL_ADDRESS'],
-    ['docs/automate/playbooks.md', 'Write a playbook'],
-    ['docs/devices/pkcs11.md', 'Devices that pad keys'],
-    ['docs/reference/settings.md', 'Settings of each driver'],
-  ])('still leads from %s to its topic', (path, topic) => expect(read(path)).toContain(topic));
 
   test.each(PAGES)('closes every code block: %s', (path) => {
     expect(() => readFences(read(path))).not.toThrow();

@@ -1,6 +1,6 @@
 /**
  * An adapter for a service that is shaped like a cloud KMS. service.js is a stub in the place of the vendor's SDK.
- * Read examples/folder-vault first: this example adds the declarations for key services in docs/automate/adapters.md.
+ * Read examples/folder-vault first: this example adds the declarations for key services in docs/reference/adapter-interface.md.
  */
 import { createHash } from 'node:crypto';
 import {

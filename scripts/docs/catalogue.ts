@@ -24,7 +24,7 @@ For \`migrate\`, set an input under \`inputs\` in [\`migration.yaml\`](migration
 with \`-i NAME=VALUE\`. \`keyferry help NAME\` shows the steps of a playbook.
 
 Each playbook has its own names for the devices that it needs. If your devices file uses other names, add \`--device ROLE=NAME\`, where ROLE is the name in the
-playbook. The word in brackets after each name is the adapter or the [contract](../automate/playbooks.md#contracts) that the device must have. The folder
+playbook. The word in brackets after each name is the adapter or the [contract](playbook-language.md#contracts) that the device must have. The folder
 \`playbooks\` also contains sample devices files, whose names begin with \`devices.\`.`;
 
 export async function generateCatalogue(): Promise<GeneratedFile> {

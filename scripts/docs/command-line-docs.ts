@@ -140,7 +140,7 @@ explanation:
 | \`canGo\` | True only if nothing on the old device is still needed. |
 | \`open\` | The number of objects for which you still need the old device. |
 | \`waitingFor\` | The things that people must do before the migration can continue. |
-| \`openWork\` | In \`migrate\`, \`retire\` and \`overview\`: [the list of what is left to do](../start/how-it-works.md#read-the-list-and-paste-the-block), in order. Each task has \`what\`, \`who\`, \`isDue\`, \`count\`, \`objects\` (the first 20 labels), \`text\` and \`command\`. \`isDue\` is false if other work must come first. |
+| \`openWork\` | In \`migrate\`, \`retire\` and \`overview\`: [the list of what is left to do](../start/how-it-works.md#when-keyferry-needs-something-from-you), in order. Each task has \`what\`, \`who\`, \`isDue\`, \`count\`, \`objects\` (the first 20 labels), \`text\` and \`command\`. \`isDue\` is false if other work must come first. |
 | \`edit\` | The block of YAML for these tasks, if they need one. Its \`lines\` belong into \`file\`, after the line \`afterLine\`, in place of \`replacedLines\` lines. |
 | \`next\` | The next command, or null if nothing is left. |
 | \`cannotBeUndone\` | In a plan of \`migrate\`: the sentences about what cannot be undone. |

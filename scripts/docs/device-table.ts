@@ -51,11 +51,11 @@ async function abilities(): Promise<Readonly<Record<string, Ability>>> {
     '[Copy objects that belong to no key](#objects-besides-keys)': (adapter) =>
       canCopyObjects(kindOf(adapter), kindOf(adapter)),
     '[Re-encrypt files](../replace/files.md)': (adapter) => canReencryptFiles(kindOf(adapter), kindOf(adapter)),
-    '[Rewrap data keys](../replace/files.md#rewrap-data-keys)': fits('kek-holder'),
+    '[Rewrap data keys](../replace/data-keys.md)': fits('kek-holder'),
     '[Disable old keys](../finish/retire.md)': (adapter) => canSwitchOffKeys(kindOf(adapter)),
     '[Destroy old keys](../finish/retire.md#step-3-destroy-the-keys)': (adapter) => canRetireKeys(kindOf(adapter)),
-    '[Hand keys over offline](../migrate/offline.md#hand-keys-over)': await isSourceOf('handover-2-pack'),
-    '[Back keys up](../migrate/offline.md)': await isSourceOf('hsm-backup', 'yubihsm-backup'),
+    '[Hand keys over offline](../migrate/offline.md)': await isSourceOf('handover-2-pack'),
+    '[Back keys up](../migrate/backup.md)': await isSourceOf('hsm-backup', 'yubihsm-backup'),
     '[Write BYOK packages](../devices/byok.md)': await isSourceOf('hsm-to-cloud-package', 'yubihsm-to-cloud-package'),
   };
 }

@@ -13,7 +13,7 @@ import { MAX_KEYS } from '../../src/plan/runbook/write-runbook.ts';
 import { MAX_CELL_CHARACTERS, MAX_BYTES as MAX_LIST_BYTES } from '../../src/plan/selection/read-key-list.ts';
 import { MAX_PATTERN, MAX_SUBJECT } from '../../src/playbook/cel-rules.ts';
 import { MAX_LENGTH } from '../../src/playbook/expression.ts';
-import { MAX_DEPTH } from '../../src/playbook/yaml.ts';
+import { MAX_DEPTH, MAX_TOKENS } from '../../src/playbook/yaml.ts';
 import { HEAD_BYTES, MAX_KEY_BYTES } from '../../src/primitives/formats/encrypted-data/data-key-file.ts';
 import { MAX_CONTENT_BYTES } from '../../src/primitives/keys/other-object.ts';
 import { MAX_BYTES as MAX_TEXT_BYTES } from '../../src/primitives/storage/text.ts';
@@ -32,7 +32,8 @@ const table = (rows: readonly (readonly [what: string, limit: string])[]): strin
 
 const JOB = table([
   ['A playbook or a devices file', size(MAX_TEXT_BYTES)],
-  ['Levels of nesting in its YAML', count(MAX_DEPTH)],
+  ['Tokens in any YAML file, about two for each value', count(MAX_TOKENS)],
+  ['Levels of nesting in a YAML file', count(MAX_DEPTH)],
   ['Characters in an expression', count(MAX_LENGTH)],
   ['Characters in the pattern of `matches()`', count(MAX_PATTERN)],
   ['Characters in the text of `matches()`', count(MAX_SUBJECT)],
@@ -59,7 +60,7 @@ const DATA = table([
   ['A wrapped data key', size(MAX_KEY_BYTES)],
   ['The beginning of a CMS message, in which all recipients must be', size(HEAD_BYTES)],
   ['A file under CBC', 'none'],
-  ['A file under AES-GCM', `${size(MAX_GCM_BYTES)}, and [less on CloudHSM](../devices/cloudhsm.md#keys)`],
+  ['A file under AES-GCM', `${size(MAX_GCM_BYTES)}, and [less on CloudHSM](../devices/cloudhsm.md#limits)`],
 ]);
 
 const DEVICES = table([

@@ -9,7 +9,7 @@ export const generateLossDocs = (): GeneratedFile => ({
 <!-- Generated from src/operations/status/loss-help.ts by: npm run generate -->
 
 Each word accepts one way in which a new key [differs from its old key](mechanisms.md#how-a-new-key-differs). Write it into
-[the decision](migration-file.md#decisions) \`allow-lost\` for single keys, or into the input \`allow_lost\` for all keys. \`keyferry help allow_lost\` prints
+[the decision](decisions.md) \`allow-lost\` for single keys, or into the input \`allow_lost\` for all keys. \`keyferry help allow_lost\` prints
 the same table.
 
 | word | the risk that you accept | what to do instead |

@@ -1,5 +1,5 @@
 /**
- * The generated parts of docs/automate/playbooks.md: the fields of a playbook, and the names that expressions can
+ * The generated parts of docs/reference/playbook-language.md: the fields of a playbook, and the names that expressions can
  * use.
  */
 
@@ -15,10 +15,10 @@ import { type Sections, shapeTable } from './shape-table.ts';
 
 export function generatePlaybookDocs(): GeneratedFile {
   const sections: Sections = new Map<Shape, string>([
-    [STEP_OR_GROUP, '[step](#steps) or [group](#steps-that-share-a-condition)'],
+    [STEP_OR_GROUP, '[step](#steps) or [group](../automate/playbooks.md#steps-that-share-a-condition)'],
     [CANARY, '[canary](#the-canary)'],
   ]);
-  return withGeneratedParts('docs/automate/playbooks.md', {
+  return withGeneratedParts('docs/reference/playbook-language.md', {
     playbook: shapeTable(PLAYBOOK, sections, 'field'),
     step: shapeTable(STEP, new Map(), 'field'),
     canary: shapeTable(CANARY, new Map(), 'field'),

@@ -5,12 +5,21 @@ import type { Field, ObjectShape, Shape } from '../../src/primitives/schema/shap
 /** Shapes that have a section of their own: rows link to it instead of repeating it. */
 export type Sections = ReadonlyMap<Shape, string>;
 
-/** Longer patterns tell a reader less than the description does. The JSON Schema has all of them. */
-const LONGEST_PATTERN = 100;
-
 export function shapeTable(shape: ObjectShape, sections: Sections = new Map(), heading = 'name'): string {
-  const rows = fieldRows(shape, '', sections);
+  const rows = mergeEqualRows(fieldRows(shape, '', sections));
   return [`| ${heading} | value | |`, '|---|---|---|', ...rows].join('\n');
+}
+
+/** Neighbours that differ only in their names share one row. */
+function mergeEqualRows(rows: readonly string[]): readonly string[] {
+  const groups: { names: string[]; rest: string }[] = [];
+  for (const row of rows) {
+    const [, name = '', rest = ''] = /^\| (`[^`]*`) (.*)$/.exec(row) ?? [];
+    const last = groups.at(-1);
+    if (last?.rest === rest) last.names.push(name);
+    else groups.push({ names: [name], rest });
+  }
+  return groups.map(({ names, rest }) => `| ${names.join(', ')} ${rest}`);
 }
 
 function fieldRows(shape: ObjectShape, prefix: string, sections: Sections): string[] {
@@ -36,8 +45,6 @@ export function nameShape(shape: Shape, sections: Sections = new Map()): string 
   if (shape.kind === 'list') return `a list of: ${nameShape(shape.of, sections)}`;
   if (shape.kind === 'map') return `a map: name to ${nameShape(shape.of, sections)}`;
   if (shape.kind === 'object' && isPlain(shape)) return plainMap(shape);
-  if (shape.kind === 'string' && shape.pattern !== undefined && shape.pattern.length <= LONGEST_PATTERN)
-    return `${describeShape(shape)} matching \`${shape.pattern}\``;
   return shape.kind === 'duration' ? 'a duration' : describeShape(shape);
 }
 

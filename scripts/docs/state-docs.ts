@@ -22,7 +22,7 @@ This page lists every record in the state directory, which is the folder \`.keyf
 that keyferry chooses. The column **with a database** applies to [computers that share a journal](../automate/several-machines.md).
 
 [Keep the whole folder](../start/how-it-works.md#the-state-directory) until the old device is out of service. If it is lost, read
-[what to do without it](../help/troubleshooting.md#the-state-directory-is-lost-or-damaged).
+[what to do without it](../help/recovery.md#the-state-directory-is-lost-or-damaged).
 
 | path | content | format | with a database | if the folder is copied | if the record is lost |
 |---|---|---|---|---|---|`;

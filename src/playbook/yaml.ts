@@ -71,7 +71,7 @@ function documentOf(text: string): Document.Parsed {
 }
 
 /** A long list of keys has far fewer. The parser needs up to 1 kB for each. */
-const MAX_TOKENS = 200_000;
+export const MAX_TOKENS = 200_000;
 const TOO_MANY = 'the file has too many values: keyferry reads at most about 100,000';
 /** White space, and the control characters with which the lexer announces a token. */
 const NO_TOKEN = /^[\s\p{Cc}]*$/u;

@@ -11,13 +11,12 @@ export const FIXTURES: PageFixtures = { ...WHOLE_JOB, ...TASKS, ...DEVICES, ...A
 /** CI runs the pages of the main jobs and of the devices. These are slow, and other tests have their commands. */
 export const ONLY_IN_SOAK: readonly string[] = [
   'docs/migrate/plan.md',
-  'docs/migrate/teams.md',
-  'docs/replace/data-keys.md',
+  'docs/replace/data-keys-in-a-database.md',
   'docs/finish/reports.md',
   'docs/automate/library.md',
   'docs/automate/playbooks.md',
   'docs/automate/several-machines.md',
-  'docs/devices/cloudhsm.md',
+  'docs/automate/cloudhsm-administration.md',
   'docs/devices/simulators.md',
 ];
 
@@ -28,6 +27,7 @@ export const RUN_ELSEWHERE: Readonly<Record<string, string>> = {
   'scripts/release/README.md': 'test/release/archive.soak.test.ts',
   'docs/start/install.md': 'test/release/archive.soak.test.ts',
   'docs/migrate/connect.md': 'test/integration/device-hosts/host-recipes.soak.test.ts',
+  'docs/devices/pkcs11.md': 'test/integration/device-hosts/host-recipes.soak.test.ts',
   'docs/replace/applications.md': 'test/applications/recipe.ts',
   'docs/automate/fleet.md': 'integrations/temporal/test/page.test.ts',
 };

@@ -55,7 +55,7 @@ export class Reader {
     const { code, stdout, stderr } = await this.#run(command);
     this.seen += stdout + stderr;
     expect(code, `${command}\n${stdout.slice(-2000)}${stderr.slice(-2000)}`).toBe(exitCode);
-    return (stdout + stderr).replaceAll(this.#root, '/home/admin1').replaceAll(REPOSITORY, '/opt/keyferry/');
+    return (stdout + stderr).replaceAll(this.#root, '/home/operator').replaceAll(REPOSITORY, '/opt/keyferry/');
   }
 
   /** Presses Ctrl-C when the first item of a run has ended, and returns the result that the command prints. */

@@ -264,7 +264,7 @@ async function gnomeKeyring(computer: Computer, name: string): Promise<Token> {
   return { module, token: 'Gnome2 Key Storage', pin: PIN };
 }
 
-/** The names are those of docs/devices/pkcs11.md. */
+/** The names are those of README.md in this folder. */
 export const MODULES = {
   SoftHSM: softHsm(),
   'SoftHSM without OAEP': softHsm([...OLD_MECHANISMS, 'AES_KEY_WRAP', 'AES_KEY_WRAP_PAD']),

@@ -5,7 +5,7 @@ import { PAIRS } from './pairs.ts';
 const WORDS: Readonly<Record<string, string>> = { A: 'yes', M: 'input', R: 'no', '-': '–' };
 
 test('the page of tested modules has the results that the matrix expects', () => {
-  const rows = textOf('docs/devices/pkcs11.md')
+  const rows = textOf('test/modules/README.md')
     .split('\n')
     .map((line) => line.split('|').slice(1, -1))
     .filter((cells) => cells.length === 8)

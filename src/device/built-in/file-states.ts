@@ -83,7 +83,7 @@ export interface FileHistory {
   keysNamed(side: 'old' | 'new', name: string): Promise<readonly Locator[]>;
 }
 
-/** docs/replace/files.md explains each state. A `reason` is the end of a sentence about the file. */
+/** docs/reference/file-states.md explains each state. A `reason` is the end of a sentence about the file. */
 export type FileState = (
   | { readonly name: 'unconverted' | 'old-again' | 'deleted' }
   | { readonly name: 'converted' | 'in-place' | 'rewritten' | 'moved-on' }

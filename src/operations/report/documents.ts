@@ -331,7 +331,7 @@ export interface ExplainedObject extends Readonly<Record<'label' | 'id' | 'kind'
   readonly needs: readonly ExplainedNeed[];
 }
 
-/** The answer of a person about particular keys. docs/reference/migration-file.md explains the kinds. */
+/** The answer of a person about particular keys. docs/reference/decisions.md explains the kinds. */
 export interface Decision {
   readonly kind:
     | 'disposition'

@@ -11,7 +11,7 @@ interface FindingHelp {
 const CHECK = 'docs/finish/check.md';
 const FILES = 'docs/replace/files.md';
 const KMS = 'docs/devices/kms.md';
-const NAMES = 'docs/migrate/choose-keys.md#names-on-the-new-device';
+const NAMES = 'docs/reference/lists.md#names-on-the-new-device';
 const OFFLINE = 'docs/migrate/offline.md';
 const SUCCESSORS = 'docs/replace/keys.md';
 
@@ -22,11 +22,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   expiring: {
     text: 'The copy in AWS KMS has an expiry date, and another device or a tried backup also has the key. Import the material again before that date.',
-    page: `${KMS}#renew`,
+    page: 'docs/devices/kms-upkeep.md#renew',
   },
   replaced: {
     text: 'The old key has a successor, and all its needs are met.',
-    page: `${CHECK}#what-the-gate-requires`,
+    page: 'docs/reference/gate.md#what-the-gate-requires',
   },
   confirmed: {
     text: 'An air-gapped HSM has the key. A receipt is valid for 30 days from the day on which you packed the key, or asked for a new receipt.',
@@ -34,11 +34,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   accepted: {
     text: 'A playbook with the setting `verify: weak` has moved the key without a comparison.',
-    page: `${CHECK}#ec-keys-that-give-no-proof`,
+    page: 'docs/reference/gate.md#ec-keys-that-give-no-proof',
   },
   'checked-login': {
     text: 'Your login cannot see the keys of this crypto user, but the last check under the login of that user has passed.',
-    page: `${CHECK}#other-crypto-users-of-a-cluster`,
+    page: 'docs/devices/cloudhsm.md#other-crypto-users-of-a-cluster',
   },
   'other-key': {
     text: 'The key with this name on the new device cannot decrypt the old data, so find out who has created it. To give the copy another name, use the columns `new-label` and `new-id` of a list of keys.',
@@ -62,11 +62,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'lost-use': {
     text: 'If the new key is disabled, enable it. If it lacks a use that nobody needs, name that use in the input `allow_lost`.',
-    page: `${CHECK}#lost-uses`,
+    page: `${CHECK}#lost-key-usage`,
   },
   'no-use': {
     text: 'The old key may have been disabled before it was copied. Enable the uses of the copy with the tool of its device.',
-    page: `${CHECK}#lost-uses`,
+    page: `${CHECK}#lost-key-usage`,
   },
   'lost-public-key': {
     text: 'Run `keyferry migrate`, which adds the missing public key of a copy. If the old key is retired, first roll back the runs that the check names. Import the public key of a successor with the tool of its device. Enable a missing use with that tool, or name it in the input `allow_lost`.',
@@ -94,7 +94,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'not-comparable': {
     text: 'The new device has a key with the same name, but keyferry has no way to test whether it is the same key. The reason in the check says which key must get a use.',
-    page: `${CHECK}#ec-keys-that-give-no-proof`,
+    page: 'docs/reference/gate.md#ec-keys-that-give-no-proof',
   },
   simulated: {
     text: 'Migrate the real key to a real device. Anybody who can read the folder of the simulator can read the key.',
@@ -102,11 +102,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'lost-successor': {
     text: 'The successor is missing or unusable, or a different key has taken its name. Restore it, or generate another one and convert the original files again.',
-    page: `${FILES}#if-a-successor-is-lost`,
+    page: 'docs/help/recovery.md#a-successor-is-lost',
   },
   'rotated-successor': {
     text: 'In Vault, the version that keyferry has generated is trimmed or below `min_decryption_version`. The check prints a command that adopts a later version.',
-    page: `${FILES}#new-keks`,
+    page: 'docs/replace/data-keys.md#unwrap-with-the-new-kek',
   },
   unadopted: {
     text: 'The column `adopt-successor` names another key than the recorded successor. When that key is on the new device, run `keyferry migrate`.',
@@ -114,7 +114,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   uncertified: {
     text: 'The old key has a certificate. Put a certificate for the successor into the folder `certificates`, and run `keyferry migrate`.',
-    page: `${SUCCESSORS}#key-pairs-and-csrs`,
+    page: 'docs/reference/certificates.md',
   },
   'open-data': {
     text: 'Convert your listed files, run `keyferry migrate --cut-over`, and make the statement `elsewhere`. If keyferry cannot disable the keys of the old device, you need `--cut-over` even without listed files.',
@@ -126,11 +126,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'unread-data': {
     text: 'The copy or its device cannot decrypt with the algorithm of a listed file. Copy the key to a device that can, or convert the file. For a data key, fill in the column `new-algorithm`.',
-    page: `${FILES}#the-states-of-a-listed-file`,
+    page: 'docs/reference/file-states.md',
   },
   'untried-data': {
     text: 'The row of the file may name the wrong key, and only its conversion shows that. Convert the file, or take it off the list.',
-    page: `${FILES}#the-states-of-a-listed-file`,
+    page: 'docs/reference/file-states.md',
   },
   'old-version': {
     text: 'No digest or tag confirms the conversion of a file, or its old content has another hard link. Fill in `sha256`, or replace the link. If the applications read the results and nobody needs the link, add the word that the check names to the input `allow_lost`.',
@@ -174,15 +174,15 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'opens-backup': {
     text: 'Nobody can restore a backup without this key pair. Keep it for as long as you need that backup.',
-    page: `${OFFLINE}#back-up-a-pkcs11-hsm`,
+    page: 'docs/migrate/backup.md',
   },
   discarded: {
     text: 'The key has the disposition `destroy`, and nothing else needs it. `keyferry retire` takes it through all three steps.',
-    page: 'docs/reference/migration-file.md#decisions',
+    page: 'docs/reference/decisions.md',
   },
   unreleased: {
     text: 'The disposition `destroy` waives only the copy. Convert the listed files of the key, or answer the questions that `keyferry migrate` asks about it.',
-    page: 'docs/reference/migration-file.md#decisions',
+    page: 'docs/reference/decisions.md',
   },
   'stranded-data': {
     text: 'The decision to leave the key behind waives only its copy and the statements. Remove that decision, so that the key moves. If nobody needs the file, remove its row from the manifest instead.',
@@ -190,15 +190,15 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   'other-disposition': {
     text: 'The key has a copy although its disposition is `replace`, or a successor although it is `move`. keyferry deletes neither. Remove the disposition, or delete the new key if nothing uses it yet.',
-    page: 'docs/reference/migration-file.md#decisions',
+    page: 'docs/reference/decisions.md',
   },
   'in-use': {
     text: 'The audit log shows a use since step 2 of the retirement, or another key has its name now. Stop the application, write a new statement `unused`, and take step 2 again.',
-    page: 'docs/finish/retire.md#the-audit-log-of-a-yubihsm',
+    page: 'docs/devices/yubihsm.md#the-audit-log',
   },
   'unknown-needs': {
     text: 'Restore or correct `migration.yaml`. If a newer keyferry has written a record into the ledger, use that keyferry.',
-    page: `${CHECK}#what-the-gate-requires`,
+    page: 'docs/reference/gate.md#what-the-gate-requires',
   },
   objected: {
     text: 'Settle the reason, and check again on the computer that objects.',
@@ -210,11 +210,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
   },
   hidden: {
     text: 'Your login cannot see a part of the old device, which may contain keys that you need. Check with a login that sees that part, or leave it behind.',
-    page: `${CHECK}#what-a-check-sees`,
+    page: 'docs/reference/gate.md#what-a-check-sees',
   },
   unreadable: {
     text: 'The device returns an error for the object, or does not show its content. Check again, and then look at the object with the tool of its device.',
-    page: `${CHECK}#what-a-check-sees`,
+    page: 'docs/reference/gate.md#what-a-check-sees',
   },
 };
 

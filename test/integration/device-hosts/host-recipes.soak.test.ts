@@ -15,7 +15,9 @@ import { readFences } from '../../support/repository/markdown.ts';
 import { soakTest } from '../../support/runner/sizes.ts';
 import { temporaryFolder } from '../../support/runner/temporary-folder.ts';
 
-const RECIPES = readFileSync(join(REPOSITORY, 'docs/migrate/connect.md'), 'utf8').split(/^## /m);
+const RECIPES = ['docs/migrate/connect.md', 'docs/devices/pkcs11.md'].flatMap((page) =>
+  readFileSync(join(REPOSITORY, page), 'utf8').split(/^## /m),
+);
 
 /** Returns the code blocks of one language in a recipe. */
 function printed(heading: string, language: string): string[] {

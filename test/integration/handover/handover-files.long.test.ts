@@ -94,7 +94,7 @@ test('keys are wrapped only for the public key whose fingerprint somebody has re
     /^3 .*to\.pem in .* does not have this fingerprint/s,
   );
   expect(await refusal('0123-4567-89ab-cdef-0123-4567-89ab-cde!')).toMatch(/a fingerprint has 32 digits/);
-  // Somebody replaces to.pem by a key of his own, and even tells its digest.
+  // Somebody replaces to.pem with a key of their own, and even tells its digest.
   const openssl = (...args: string[]) =>
     execFileSync('openssl', args, { cwd: fixture.dir, stdio: ['ignore', 'pipe', 'ignore'] });
   openssl('genpkey', '-algorithm', 'RSA', '-pkeyopt', 'rsa_keygen_bits:3072', '-out', 'own.key');

@@ -95,7 +95,7 @@ test('old keys are retired and destroyed only with signed receipts, and the last
   await berlin.fixture.json('verify');
   const next = expect.stringContaining('keyferry run handover-4-close -i name=h');
   expect(await overviewOf(berlin)).toMatchObject({ total: 3, attention, next });
-  // The stranger signs the receipts of Berlin as his own.
+  // The stranger signs the receipts of Berlin as their own.
   const lists = () => readdirSync(folder).filter((name) => /^list-.*\.sig$/.test(name));
   const own = lists().map((name) => [name, readFileSync(join(folder, name))] as const);
   for (const [name] of own) {
