@@ -221,16 +221,32 @@ const NO_DECISIONS: readonly Decision[] = [];
 const answersOf = (row: KeyRow): readonly Decision[] =>
   row.columns === undefined ? NO_DECISIONS : answersIn(fieldsIn(row));
 
-function decisionsInRow(row: KeyRow): readonly Decision[] {
+function decisionsInRow(row: KeyRow, sharesName: (row: KeyRow) => boolean): readonly Decision[] {
   const all = answersOf(row);
   if (all.length === 0) return NO_DECISIONS;
-  return all.map((decision) => ({ ...decision, place: row.place, name: nameInRow(row, decision) }));
+  // Equal words in two rows with one label are two answers, each about the key with the id of its row.
+  const whole = sharesName(row) && { row: wholeName(row) };
+  return all.map((decision) => ({ ...decision, place: row.place, name: nameInRow(row, decision), ...whole }));
+}
+
+const wholeName = (row: KeyRow): string => [...formsOfRow(row), row.class].join();
+
+/** Returns a test for the rows whose label or id another row has too. The halves of a pair are one key. */
+function sharedNameTest(rows: readonly KeyRow[]): (row: KeyRow) => boolean {
+  const repeated = (field: 'label' | 'id'): ReadonlySet<string | undefined> => {
+    const [seen, shared] = [new Set<string>(), new Set<string>()];
+    for (const { [field]: name, class: keyClass, columns } of rows)
+      if (name && columns !== undefined && keyClass !== 'public') (seen.has(name) ? shared : seen).add(name);
+    return shared;
+  };
+  const [labels, ids] = [repeated('label'), repeated('id')];
+  return ({ label, id }) => labels.has(label) || ids.has(id);
 }
 
 /** The records bind a statement under this name, so it must not change. */
 function nameInRow(row: KeyRow, { kind }: Decision): string {
   if (kind === 'trust-statement') return row.id ?? row.label ?? row.name ?? '';
-  if (kind !== 'elsewhere') return [...formsOfRow(row), row.class].join();
+  if (kind !== 'elsewhere') return wholeName(row);
   return (row.label === undefined ? formsOfRow(row) : formsOfName(row.label))[0] ?? '';
 }
 
@@ -255,14 +271,16 @@ export function rowFinder(list: KeyList, names: Names): RowFinder {
   const rows = new Map<string, FoundRow>();
   /** The rows with a label and an id, by their label. Later versions have other ids. */
   const labelled = new Map<string, FoundRow>();
-  for (const row of 'rows' in list ? list.rows : []) {
+  const listed = 'rows' in list ? list.rows : [];
+  const sharesName = sharedNameTest(listed);
+  for (const row of listed) {
     const found = {
       wave: row.wave ?? '',
       owner: ownerIn(row),
       newName: row.newName,
       namedSuccessor: namedSuccessorIn(row),
       preparedCell: preparedCellIn(row),
-      decisions: decisionsInRow(row),
+      decisions: decisionsInRow(row, sharesName),
     };
     for (const form of formsOfRow(row)) rows.set(`${row.class ?? ''}/${form}`, found);
     if (row.label !== undefined && row.id) labelled.set(formsOfName(row.label)[0] ?? '', found);

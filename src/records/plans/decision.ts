@@ -28,7 +28,7 @@ export interface Decision {
   readonly place?: string | undefined;
   /** The label or id by which it selects its key. */
   readonly name?: string | undefined;
-  /** For a row of the list under `leave`: its label, id and type. */
+  /** For a row under `leave`, and for a row that shares a name with another one: all that it says about its object. */
   readonly row?: string | undefined;
   /** Set in place of `name` if it selects all keys of a wave or an owner, for example `wave pilot`. */
   readonly group?: string | undefined;
