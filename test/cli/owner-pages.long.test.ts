@@ -103,7 +103,7 @@ soakTest(
     await fixture.retire(0, 1);
     await fixture.retire(0, 2);
     expect(await pageOf(fixture, '--owner', 'Web team')).toMatch(
-      /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Decisions trust-statement: [^.]*Retirement Disabled \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
+      /Public key \S*requests\/tls-0001\S*\.pub\.pem CSR \S*requests\/tls-0001\S*\.csr Certificate \S*certificates\/tls-0001\S* Decisions Nobody needs its old signatures: [^.]*Retirement Disabled \(step 2 of 3\)\. It may be destroyed from \d{4}-/,
     );
     await fixture.retire(4, 3, '--skip-wait');
     await fixture.sign();
@@ -148,9 +148,12 @@ describe('the page of an owner', () => {
   test('begins with the tasks of the team and their steps, and has the names, files and retirement', async () => {
     const page = await pageOf(await afterPilot(), '--owner', ' PAYMENTS ');
     expect(page).toMatch(/Payments: 3 of 4 keys are moved or replaced, and 4 tasks wait for the team\. What your team/);
-    expect(page).toMatch(/Before step 1 Change your applications to the new place of 3 keys/);
-    expect(page).toMatch(/Before step 1 (not due yet )?Data may still need 1 replaced key \(ledger-0001\)/);
-    expect(page).toMatch(/Before step 3 Nobody has said what else is encrypted under 3 keys/);
+    const [own = '', others = ''] = page.split('What others must still do');
+    expect(own).toMatch(
+      /stop encrypting and signing Change your applications to the new place of 3 keys.* 1 old key may be needed .*destroyed for ever .* 3 old keys may be needed/,
+    );
+    expect(others).toMatch(/The operator will bring 1 object .*The operator will put the converted files of 1 key/);
+    expect(page).not.toMatch(/ --[a-z]|keys\.csv|\.yaml|elsewhere|disposition/);
     expect(page).toMatch(
       /ledger-0001 aes-256 · wave pilot .*? Old pkcs11:\S*object=ledger-0001\S* New pkcs11:\S* Same key no, a new key .*?Files \S*data\/bookings\.bin converted, but not in place yet Retirement Not begun/,
     );
@@ -326,7 +329,7 @@ soakTest(
     fixture.describe(`${MIGRATION}\napproval: { quorum: 2 }\ninputs: { ${INPUTS} }`);
     await fixture.keyferry('migrate', '--wave', 'main', '--out', 'main.plan');
     const page = textOf(await outputOf(fixture, 'plan', 'show', 'main.plan', '--format', 'html'));
-    expect(page).toMatch(/\d will go with another wave 1 will stay behind/);
+    expect(page).toMatch(/1 will stay behind Which teams are affected payments 1 object will be copied\./);
     expect(page).toMatch(/What stays behind on source 1 object \(junk-0001\): [^:]*: a test key\. Signatures/);
     await fixture.sign('main.plan');
     await fixture.keyferry('migrate', 'main.plan', '--yes');
@@ -362,7 +365,9 @@ soakTest(
     const expectDecisions = async (): Promise<void> => {
       const page = await pageOf(fixture, '--owner', 'Payments');
       expect(page).toMatch(
-        new RegExp(`junk-0001 aes-256 .* Old \\S+ Decisions ${decided} elsewhere: nothing, unlike …`),
+        new RegExp(
+          `junk-0001 aes-256 .* Old \\S+ Decisions ${decided} Other data under the old key: nothing, unlike …`,
+        ),
       );
       expect(page).not.toMatch(/web-0001|says Treasury|failed or missing/);
     };
@@ -383,6 +388,7 @@ soakTest(
     expect(evidence).toContain(
       `${decided} 1 junk-0001 elsewhere: nothing, unlike web-0001, says Operations 2 junk-0001, pay-0001`,
     );
+    expect(evidence).toContain('Accepted losses For 1 key (junk-0001): a destruction without a copy.');
     expect(evidence).toContain(`1 key: destroyed (${decided})`);
     expect(readFile(fixture, 'evidence/keys.csv').toString()).toMatch(new RegExp(`junk-0001,.*,Payments,"${decided};`));
     const { items } = JSON.parse(readFile(fixture, 'evidence/overview.json').toString());

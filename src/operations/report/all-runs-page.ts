@@ -131,7 +131,7 @@ export async function* allRunsPage(all: AllRuns, pageFacts: PageFacts): AsyncIte
     banner: simulatedNote(overview.simulated)[0],
     subtitle: `${WHOLE}${period}`,
     sentence: `${migration === WHOLE ? '' : `${migration}: `}${headlineOf(overview)}`,
-    shares: auditSummary(verdicts, all),
+    shares: auditSummary(verdicts, all, overview),
     sections: [
       ['What needs attention', attention([...concernTexts(overview), ...missingChecks(verdicts)], [])],
       ['What comes next', overview.next === null ? '' : nextOf(overview)],

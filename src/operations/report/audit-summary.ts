@@ -5,9 +5,11 @@ import { quantity } from '../../primitives/encoding/quantities.ts';
 import { compareNames, namesAndMore } from '../../primitives/encoding/wording.ts';
 import { EXPOSED, FOR_PEOPLE } from '../../records/plans/work.ts';
 import type { ExportableKeys, Exposures, PlaintextRun } from '../status/exposures.ts';
+import type { Overview } from '../status/overview.ts';
 import { overridesOf, type RunRecord } from '../status/run-record.ts';
 import { followedPlans, isAboutWholePlan } from '../status/signed-plans.ts';
 import { type DeviceVerdict, editedSentence, foundSentence, withSubject } from '../status/verdicts.ts';
+import { acceptedLosses } from './accepted-losses.ts';
 import type { AllRuns } from './all-runs.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { wavesInWords } from './migration-summary.ts';
@@ -149,12 +151,22 @@ function exportableLines({ exportable, packingRuns, unclearRuns }: Exposures): r
   return lines;
 }
 
+function readableLines({ exportable }: Exposures): readonly Content[] {
+  const lines = exportable.flatMap(({ device, readable }) => {
+    const copies = quantity(readable.length, 'copy', 'copies');
+    return readable.length === 0
+      ? []
+      : html`<b>Applications can read the value of ${copies} on ${device.name}</b>, as they could on the old device: ${named(readable)}.`;
+  });
+  return lines.length === 0 ? ['The records show no copy of a readable key that is readable too.'] : lines;
+}
+
 export const overrideSentences = (records: readonly RunRecord[]): readonly string[] =>
   records.flatMap((record) =>
     overridesOf(record).map((text) => `In run ${record.run}, the operator overrode the gate: ${text}`),
   );
 
-export function auditSummary(verdicts: readonly DeviceVerdict[], all: AllRuns): Markup {
+export function auditSummary(verdicts: readonly DeviceVerdict[], all: AllRuns, overview: Overview): Markup {
   const { records, exposures } = all;
   const plaintext = exposures.plaintext.map(plaintextLine);
   if (plaintext.length === 0) plaintext.push('No recorded run has a step that is marked as exposing plaintext.');
@@ -162,7 +174,9 @@ export function auditSummary(verdicts: readonly DeviceVerdict[], all: AllRuns): 
     ['Digest of the plan', planLines(all)],
     ['Who signed', signerLines(records)],
     ['Plaintext', plaintext],
-    ['Exportable copies', exportableLines(exposures)],
+    ['Exportable new keys', exportableLines(exposures)],
+    ['Readable new keys', readableLines(exposures)],
+    ['Accepted losses', acceptedLosses(all, overview)],
     ['Differences', [...exposures.differences]],
     ['Overrides', overrideSentences(records)],
   ])}</div>`;

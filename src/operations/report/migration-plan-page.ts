@@ -7,9 +7,10 @@
 import { finalSentences, notableDifferences } from '../../plan/forecast/highlights.ts';
 import { wavesOf } from '../../plan/selection/read-key-list.ts';
 import { count, duration, quantity, time } from '../../primitives/encoding/quantities.ts';
-import { capitalised, namesAndMore } from '../../primitives/encoding/wording.ts';
+import { capitalised, compareNames, namesAndMore } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { oldKeysSentence } from '../../records/plans/effects.ts';
+import { comparableName } from '../../records/plans/key-list.ts';
 import {
   effectsOfStage,
   type MigrationPlan,
@@ -180,6 +181,26 @@ function devicesAndDuration({ head }: MigrationPlan, working: readonly SavedStag
   ])}</div>`;
 }
 
+/** Has one line for each team on whose objects the plan works. It is empty if the list of keys names no owner. */
+function whoIsAffected(lines: readonly ObjectLine[]): Content {
+  const touched = lines.filter((line) => line.fate === 'work' || line.fate === 'blocked' || line.files.length > 0);
+  if (touched.every(({ owner }) => owner === '')) return '';
+  const teams = [...groupBy(touched, ({ owner }) => comparableName(owner))].sort(([one], [other]) =>
+    compareNames(one, other),
+  );
+  return facts(
+    teams.map(([, own]) => {
+      const files = own.reduce((sum, line) => sum + line.files.length, 0);
+      const parts = (['copied', 'replaced', 'blocked'] as const).flatMap((result) => {
+        const many = countOf(own, result);
+        return many === 0 ? [] : `${quantity(many, 'object')} ${RESULTS[result].name}`;
+      });
+      if (files > 0) parts.push(`${quantity(files, 'file')} will be converted`);
+      return [own[0]?.owner || 'No owner', [`${new Intl.ListFormat('en').format(parts)}.`]];
+    }),
+  );
+}
+
 /** Returns null if the list of keys has no waves. */
 function wavesOfPlan({ head, rows }: MigrationPlan, lines: readonly ObjectLine[]): Markup | null {
   const members = lines.map((line) => ({ wave: line.wave, owner: line.owner, result: RESULTS[resultOf(line)].name }));
@@ -236,6 +257,7 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
   const hidden = lines.length - PRINTED_KEYS;
   const asks = (head.asks ?? []).map((text) => html`<li>${text}</li>`);
   const sections: readonly (readonly [string, Content])[] = [
+    ['Which teams are affected', whoIsAffected(lines)],
     ['What is blocked', blocks.length === 0 ? '' : html`<div class="attention">${bullets(blocks)}</div>`],
     ['What will happen', whatHappens(plan, working)],
     ['The waves', waves ?? ''],
@@ -250,10 +272,6 @@ export function* migrationPlanPage(plan: MigrationPlan): Iterable<string> {
       bullets(whatNeedsConsent(plan, working), 'Nothing, apart from the operator’s answer on the day.'),
     ],
     ['What gets no copy, and will be destroyed later', toDestroy.length === 0 ? '' : bullets(toDestroy)],
-    [
-      head.wave === null ? 'What the whole migration will ask for' : 'What this wave will ask for',
-      asks.length === 0 ? '' : html`<ol>${asks}</ol>`,
-    ],
     [
       `What stays behind on ${head.from}`,
       bullets(
@@ -286,7 +304,7 @@ ${signatureLines(['Prepared by:', 'Reviewed by:', 'Approved by:'])}`,
         lines.slice(0, PRINTED_KEYS).map((line) => rowOf(line).cells),
       )}
 ${hidden > 0 ? html`<p>The page on a screen has ${quantity(hidden, 'more row')}.</p>` : ''}</div>
-${working.map(stageDetails)}<p class="soft">keyferry ${head.version} has made this plan. Its digest is <code>${head.digest}</code>.</p>`,
+${asks.length === 0 ? '' : html`<h3>What keyferry will ask of the operator</h3><ol>${asks}</ol>`}${working.map(stageDetails)}<p class="soft">keyferry ${head.version} has made this plan. Its digest is <code>${head.digest}</code>.</p>`,
     ],
     isClosingLong: true,
   });

@@ -4,15 +4,16 @@ import type { AssessedKey } from '../../gate/assessment/assessed-key.ts';
 import type { PlacedObject } from '../../gate/assessment/places.ts';
 import { endOfWaitingTime } from '../../gate/assessment/retirement.ts';
 import { dayOf } from '../../primitives/encoding/quantities.ts';
-import { capitalised, compareNames } from '../../primitives/encoding/wording.ts';
+import { compareNames } from '../../primitives/encoding/wording.ts';
 import { type Locator, locatorName, shownName } from '../../primitives/keys/key-record.ts';
 import { shownObject } from '../../primitives/keys/other-object.ts';
+import type { Objection } from '../../records/ledger/entry.ts';
 import type { Arrival, NamedDevice } from '../../records/ledger/facts.ts';
+import { FINDINGS } from '../../records/ledger/findings.ts';
 import type { FilePlace } from '../../records/ledger/listed-files.ts';
 import { plannedMoment } from '../../records/ledger/run-moments.ts';
 import { rankOf } from '../../records/order/moment.ts';
-import { readReason } from '../../records/plans/causes.ts';
-import { type Decision, decisionInWords } from '../../records/plans/decision.ts';
+import type { Decision } from '../../records/plans/decision.ts';
 import { comparableName } from '../../records/plans/key-list.ts';
 import { isEscrow, type PlanDevice, type PlanItem } from '../../records/plans/model.ts';
 import type { FilteredView } from '../status/filtered-view.ts';
@@ -25,6 +26,7 @@ import type { AllRuns } from './all-runs.ts';
 import { keyLocation } from './key-location.ts';
 import { type Content, html, type Markup } from './markup.ts';
 import { sameKeyInWords } from './owner-changes.ts';
+import { answerInWords } from './owner-words.ts';
 import { facts } from './page.ts';
 import { leavesKeys } from './target-uri.ts';
 
@@ -55,6 +57,12 @@ function stateOf(key: AssessedKey): string {
   const { place, arrival } = key;
   const isRetired = arrival !== null && (place === 'retired' || place === 'destroyed');
   return isRetired ? `${arrival}, old key ${placeWords(key)}` : placeWords(key);
+}
+
+/** The reason of an objection is for the operator. */
+function whyNeeded(objection: Objection | undefined): string {
+  if (objection === undefined || objection.finding === 'only-here') return '';
+  return FINDINGS[objection.finding].words.replaceAll('NEW', 'the new device').replaceAll('OLD', 'the old device');
 }
 
 function retirementOf(key: AssessedKey, days: number | undefined): string {
@@ -96,33 +104,28 @@ class OwnerRows {
   }
 
   #inWords(decisions: readonly Decision[] = []): readonly string[] {
-    return [...new Set(decisions.map((decision) => this.#view.hidden.text(decisionInWords(decision))))];
+    return [...new Set(decisions.map((decision) => this.#view.hidden.text(answerInWords(decision))))];
   }
 
   ofKey(key: AssessedKey): Row {
-    const { view, substitute, decision, objection, outcome, place, requestPath } = key;
-    const { hidden, ownership, ledger } = this.#view;
+    const { view, substitute, decision, objection, place, requestPath } = key;
+    const { ownership, ledger } = this.#view;
     const { publicKey, certificate } = substitute ? this.#all.successorFiles.of(substitute.locator) : {};
     const item = substitute && this.#items.get(locatorName(view.locator));
     const lacks = [...new Set([...(item?.lacks ?? []), ...key.lacks])];
-    const notes = item?.notes.filter((_, at) => !item.routineNotes?.includes(at)) ?? [];
     const files = ledger.namesFiles ? ledger.filesOf(view) : [];
-    const failure = place === 'needsAttention' || substitute === undefined ? outcome?.reason : undefined;
-    const why = decision === undefined ? (objection?.reason ?? readReason(failure).text) : '';
-    const masked = (texts: readonly string[]): readonly string[] => texts.flatMap((text) => hidden.text(text) || []);
     return {
       ...ownership.ofKey(view),
       name: shownName(view),
       kind: view.kind,
       isSpecial:
         key.isReplaced || key.discard !== undefined || lacks.length + files.length > 0 || place === 'needsAttention',
-      state: [stateOf(key), ...masked([why])],
+      state: [stateOf(key), decision === undefined && key.finding === undefined ? whyNeeded(objection) : ''],
       details: [
         ['Old', code(this.#location(view.locator))],
         ['New', code(substitute && this.#location(substitute.locator))],
         ['Alias', code(substitute?.by.aliases?.get(substitute.locator.id))],
         ['Same key', substitute === undefined ? [] : [sameKeyInWords(samenessOf(substitute), lacks)]],
-        ['Notes', masked(notes.map(capitalised))],
         ['Public key', code(publicKey && here(publicKey))],
         ['CSR', code(substitute && requestPath && here(requestPath))],
         ['Certificate', code(certificate && here(certificate))],
@@ -147,7 +150,7 @@ class OwnerRows {
       name: shownObject(object),
       kind,
       isSpecial: false,
-      state: [PLACES[place].name, this.#view.hidden.text(place === 'toDo' ? (objection?.reason ?? '') : '')],
+      state: [PLACES[place].name, place === 'toDo' ? whyNeeded(objection) : ''],
       details: [
         ['Old', code(old)],
         ['Decisions', this.#inWords(this.#all.decisions?.ofObject(placed))],

@@ -1,14 +1,14 @@
 /**
  * Writes the page for one owner or wave. It begins with what the team must do, and then has every one of its objects.
- * Nothing on it is cut off, and it names no other key.
+ * Nothing on it is cut off, and it names no other key, no option and no field of a file.
  */
 
 import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import { compareNames } from '../../primitives/encoding/wording.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { FilteredView } from '../status/filtered-view.ts';
 import type { Overview } from '../status/overview.ts';
 import { type Deadline, type OwnerTask, ownerTasksOf } from '../status/owner-tasks.ts';
-import type { Actor } from '../status/tasks.ts';
 import type { DeviceVerdict } from '../status/verdicts.ts';
 import type { AllRuns } from './all-runs.ts';
 import { headingOf } from './audit-summary.ts';
@@ -17,48 +17,37 @@ import { type Content, html, type Markup } from './markup.ts';
 import { migrationInWords, stagesPicture } from './migration-summary.ts';
 import { adviceFor } from './owner-changes.ts';
 import { ownerKeys } from './owner-keys.ts';
+import { taskInWords } from './owner-words.ts';
 import { attention, bullets, facts, staticPage } from './page.ts';
 
 const DEADLINES: Readonly<Record<Deadline, string>> = {
-  0: 'For the move',
-  1: 'Before step 1',
-  2: 'Before step 2',
-  3: 'Before step 3',
+  0: 'Before the keys move',
+  1: 'Before the old keys stop encrypting and signing',
+  2: 'Before the old keys are disabled',
+  3: 'Before the old keys are destroyed for ever',
 };
 
-const STEPS =
-  'Old keys are retired in three steps. After step 1, they no longer encrypt or sign. After step 2, they no longer work at all. Step 3 destroys them for ever.';
+/** The table of keys shows which keys these tasks concern. */
+const ABOUT_ALL: readonly OwnerTask['kind'][] = ['move', 'compare', 'applications'];
 
-const ACTORS: Readonly<Record<Actor, string>> = {
-  owners: 'The team',
-  keyferry: 'The operator',
-  operator: 'The operator',
-  'certificate-authority': 'The certificate authority',
-  approvers: 'The approvers',
-};
-
-/** The text of a task names this many keys itself. */
-const NAMED_IN_TEXT = 3;
-
-function taskRow({ who, before, isDue, text, labels }: OwnerTask): Markup {
-  const all = labels.toSorted(compareNames).map((label) => html` <span class="label">${label}</span>`);
-  // The table of keys shows which keys have yet to move.
-  const keys =
-    labels.length > NAMED_IN_TEXT && who !== 'keyferry' ? html`<div class="detail">These are:${all}</div>` : '';
-  const actor = who === 'owners' ? '' : html`<td>${ACTORS[who]}</td>`;
-  const later = isDue ? '' : html`<div class="soft">not due yet</div>`;
-  return html`<tr><td><b>${DEADLINES[before]}</b>${later}</td>${actor}<td class="long">${text}${keys}</td></tr>`;
+function taskItem(task: OwnerTask, number: number): Markup {
+  const names = task.labels.toSorted(compareNames).map((label) => html`<span class="label">${label}</span> `);
+  const keys = ABOUT_ALL.includes(task.kind) ? '' : html`<div class="detail">${names}</div>`;
+  return html`<li value="${number}">${taskInWords(task)}${keys}</li>`;
 }
 
-const taskTable = (columns: readonly string[], tasks: readonly OwnerTask[]): Markup =>
-  html`<div class="wide"><table class="tasks"><thead><tr>${columns.map((name) => html`<th>${name}</th>`)}</tr></thead>
-<tbody>${tasks.map(taskRow)}</tbody></table></div>`;
-
-function ownTasks(tasks: readonly OwnerTask[], { standing }: Overview): Markup {
-  if (tasks.length === 0) return html`<div class="attention none">Nothing, according to keyferry’s records.</div>`;
-  const answers =
-    standing === undefined ? '' : ' Give your answers to the operator, who writes them into the migration.';
-  return html`<p class="soft">${STEPS}${answers}</p>${taskTable(['By when', 'What'], tasks)}`;
+/** Both lists share the numbers, which give the order of the work. */
+function taskList(all: readonly OwnerTask[], isOwn: boolean): Content {
+  const tasks = all.filter((task) => task.isOwn === isOwn);
+  if (tasks.length === 0)
+    return isOwn ? html`<div class="attention none">Nothing, according to keyferry’s records.</div>` : '';
+  const lists = [...groupBy(tasks, ({ before }) => before)].map(
+    ([before, group]) =>
+      html`<h3>${DEADLINES[before]}</h3><ol class="tasks">${group.map((task) => taskItem(task, all.indexOf(task) + 1))}</ol>`,
+  );
+  const order =
+    tasks.length < all.length ? 'The numbers give the order of the work, which includes the tasks of others. ' : '';
+  return html`${isOwn ? html`<p class="soft">${order}Give your answers to the operator.</p>` : ''}${lists}`;
 }
 
 /** The commands of the other concerns are for the operator. */
@@ -83,7 +72,6 @@ function headlineOf({ filter }: FilteredView, { total, milestones, places }: Ove
 export function ownerPage(all: AllRuns, view: FilteredView, verdicts: readonly DeviceVerdict[]): Iterable<string> {
   const overview = view.overview();
   const tasks = ownerTasksOf(overview);
-  const [own, others] = [tasks.filter(({ who }) => who === 'owners'), tasks.filter(({ who }) => who !== 'owners')];
   const migration = migrationInWords(overview, all.records);
   const { keys } = overview.places;
   const hasArrivals = keys.some(({ substitute }) => substitute !== undefined);
@@ -92,15 +80,12 @@ export function ownerPage(all: AllRuns, view: FilteredView, verdicts: readonly D
     title: `${migration}: the objects ${view.filter.words}`,
     banner: simulatedNote(overview.simulated)[0],
     subtitle: `${migration}. ${view.document.sentence}`,
-    sentence: headlineOf(view, overview, own.length),
+    sentence: headlineOf(view, overview, tasks.filter(({ isOwn }) => isOwn).length),
     shares: html``,
     sections: [
-      ['What your team must do or answer', ownTasks(own, overview)],
+      ['What your team must do or answer', taskList(tasks, true)],
+      ['What others must still do for these keys', taskList(tasks, false)],
       ['What needs attention', problemsOf(overview)],
-      [
-        'What others must still do for these keys',
-        others.length === 0 ? '' : taskTable(['By when', 'Who', 'What'], others),
-      ],
       ['How far these keys have come', overview.total === 0 ? '' : stagesPicture(overview)],
       ['Every key', overview.total === 0 ? '' : html`${advice}${ownerKeys(all, view, overview)}`],
       [

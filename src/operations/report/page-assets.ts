@@ -62,16 +62,16 @@ th, td { text-align: left; vertical-align: top; padding: .375rem 1.25rem .375rem
 td.long { white-space: normal; overflow-wrap: anywhere; min-width: 6rem; }
 td.uri, .keys td.uri { max-width: 7rem; white-space: nowrap; overflow: hidden; text-overflow: ellipsis; user-select: all; }
 th:last-child, td:last-child { padding-right: 0; }
-th { font-weight: 600; }
+th { font-weight: 600; white-space: normal; vertical-align: bottom; }
 .keys { font-size: .8125rem; }
 .keys td, .keys th { padding-right: .75rem; white-space: normal; }
 .keys td:first-child:not(.long), .keys td:nth-child(2):not(.long) { white-space: nowrap; }
 .changes dl { grid-template-columns: 4.75rem 1fr; gap: 0 .5rem; } .changes td:last-child { width: 70%; }
 .own dl { grid-template-columns: 5.25rem 1fr; } .own td:first-child { width: 20%; } .own td:last-child { width: 62%; }
-.tasks td:last-child { width: 100%; } .tasks .detail { margin-top: .25rem; }
-.label { display: inline-block; margin-left: .5rem; }
-.changes th { white-space: normal; overflow-wrap: anywhere; }
-th[colspan] { white-space: normal; color: var(--text); padding-top: .75rem; }
+.tasks li + li { margin-top: .5rem; } .tasks .detail { font-size: .875rem; }
+.label { display: inline-block; margin-right: .5rem; }
+.changes th { overflow-wrap: anywhere; }
+th[colspan] { color: var(--text); padding-top: .75rem; }
 tbody:last-child tr:last-child td { border-bottom: 0; }
 th button { all: unset; cursor: pointer; }
 th button:focus-visible { outline: 2px solid var(--there); outline-offset: 2px; }

@@ -1,5 +1,7 @@
-/** Collects the facts about key material that auditors ask for: plaintext, and copies that can be exported. */
+/** Collects the facts about key material that auditors ask for: plaintext, and new keys that can be exported or read. */
 
+import { recordedConventions } from '../../device/migration-abilities.ts';
+import { isReadable } from '../../primitives/keys/key-record.ts';
 import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { inputsFor } from '../../records/plans/decision.ts';
 import { differenceSentences, hasEffect } from '../../records/plans/difference-sentences.ts';
@@ -25,6 +27,8 @@ export interface ExportableKeys {
   readonly kind: 'escrow' | 'copy' | 'successor';
   /** The labels of the old keys. */
   readonly labels: string[];
+  /** The labels of those whose value an application can read. */
+  readonly readable: string[];
 }
 
 /** These inputs of the shipped playbooks decide whether new keys are exportable. */
@@ -57,20 +61,39 @@ export class Exposures {
 
   async #addExportable({ run, plan, items }: RunRecord): Promise<void> {
     const kind = kindOfNewKeys(plan);
-    for await (const stored of items(['migrated', 'replaced', 'needs-attention'])) {
-      const isExportable = isExportableItem(plan, stored.item);
+    const readable: { readonly group: ExportableKeys; readonly label: string }[] = [];
+    let readableSources = 0;
+    for await (const stored of items()) {
+      const { source, action } = stored.item;
+      const wasReadable =
+        action === 'move' &&
+        source.kind === 'key' &&
+        source.record.class !== 'public' &&
+        isReadable(source.record.attributes);
+      if (wasReadable) readableSources += 1;
+      const isExportable =
+        hasResult(stored) || stored.state === 'needs-attention' ? isExportableItem(plan, stored.item) : false;
       if (isExportable === false) continue;
       const serial = targetKeyOf(stored)?.locator.serial;
       const device = plan.devices.find((each) => each.serial === serial);
-      if (device !== undefined && isExportable) this.#groupOf(device, kind).labels.push(itemName(stored.item));
-      else if (!this.unclearRuns.includes(run)) this.unclearRuns.push(run);
+      if (device === undefined || !isExportable) {
+        if (!this.unclearRuns.includes(run)) this.unclearRuns.push(run);
+        continue;
+      }
+      const [group, label] = [this.#groupOf(device, kind), itemName(stored.item)];
+      group.labels.push(label);
+      if (wasReadable && kind !== 'successor' && recordedConventions(device).isToken) readable.push({ group, label });
     }
+    // A plan only counts the copies that become sensitive, so the others are named unless it has hardened all.
+    const hardened = plan.differences?.filter(({ attribute }) => attribute === 'sensitive') ?? [];
+    if (hardened.reduce((sum, { count }) => sum + count, 0) < readableSources)
+      for (const { group, label } of readable) group.readable.push(label);
   }
 
   #groupOf(device: PlanDevice, kind: ExportableKeys['kind']): ExportableKeys {
     const known = this.exportable.find((group) => group.device.serial === device.serial && group.kind === kind);
     if (known !== undefined) return known;
-    const group: ExportableKeys = { device, kind, labels: [] };
+    const group: ExportableKeys = { device, kind, labels: [], readable: [] };
     this.exportable.push(group);
     return group;
   }
