@@ -129,7 +129,8 @@ export const APPLICATION_PROGRAMS = [
   { places: ['/usr/sbin/ods-signerd'], debianPackage: 'opendnssec-signer', service: 'opendnssec-signer' },
   { places: ['/usr/bin/ods-hsmutil'], debianPackage: 'libhsm-bin' },
   { places: ['/usr/bin/ldns-verify-zone'], debianPackage: 'ldnsutils' },
-].map((program) => ({ ...program, why: 'real applications must keep working after the migration of their keys' }));
+  { places: ['/usr/bin/localc'], debianPackage: 'libreoffice-calc' },
+].map((program) => ({ ...program, why: 'real applications use the keys and the lists of a migration' }));
 
 /** Lines for people: what is missing, what it is for, and how to get it. */
 export function describeProgram({ places, debianPackage, why }) {

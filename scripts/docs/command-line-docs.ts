@@ -3,7 +3,7 @@
  * `--json` prints.
  */
 import type { Command } from 'commander';
-import { USUAL_COLUMNS } from '../../src/operations/migration/survey/list-columns.ts';
+import { USUAL_COLUMNS } from '../../src/operations/migration/survey/questions.ts';
 import { SURVEY_COLUMNS } from '../../src/operations/migration/survey/survey-csv.ts';
 import { ALL_RUNS_COLUMNS } from '../../src/operations/report/all-runs.ts';
 import { REPORT_COLUMNS } from '../../src/operations/report/csv.ts';

@@ -15,7 +15,7 @@ export type Lines = AsyncIterable<string> | Iterable<string>;
 export type ExistingFile = 'replace' | 'keep-copy' | 'refuse';
 
 export const beginsWith = (path: string, start: string): boolean =>
-  readRegularFile(path, start.length).toString('latin1').startsWith(start);
+  readRegularFile(path, Buffer.byteLength(start)).toString().startsWith(start);
 
 /** `start` is the text with which the new output begins, and `otherStarts` are those of the command's other formats. */
 export function judgeByStart(path: string, start: string, otherStarts: readonly string[] = []): ExistingFile {
@@ -27,9 +27,13 @@ export function judgeByStart(path: string, start: string, otherStarts: readonly 
  * Writes the whole file or nothing. `judge` is called if the file exists. Resolves to a sentence about the copy of
  * that file, which begins with a separator, or to an empty text.
  */
-export async function writeOutput(path: string, lines: Lines, judge: () => ExistingFile): Promise<string> {
+export async function writeOutput(
+  path: string,
+  content: Lines | Uint8Array,
+  judge: () => ExistingFile,
+): Promise<string> {
   let failure: unknown;
-  async function* blocks(): AsyncIterable<string> {
+  async function* blocks(lines: Lines): AsyncIterable<string> {
     try {
       yield* inBlocks(lines);
     } catch (error) {
@@ -44,7 +48,7 @@ export async function writeOutput(path: string, lines: Lines, judge: () => Exist
         hint: 'Choose another name with --out.',
       });
     const copy = existing === 'keep-copy' ? await copyAside(path) : null;
-    await writeWholeFile(path, blocks());
+    await writeWholeFile(path, content instanceof Uint8Array ? content : blocks(content));
     return copy === null ? '' : `. The earlier file is kept as ${escapeControls(copy)}`;
   } catch (error) {
     // The file is not to blame if the report itself cannot be made.

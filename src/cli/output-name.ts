@@ -15,7 +15,7 @@ const EXPECTED_FORMATS: ReadonlyMap<string, string> = new Map([
   ['.xlsx', 'xlsx'],
 ]);
 
-const expectedFormat = (path: string): string | undefined => EXPECTED_FORMATS.get(extname(path).toLowerCase());
+export const expectedFormat = (path: string): string | undefined => EXPECTED_FORMATS.get(extname(path).toLowerCase());
 
 const WAY_TO_PDF = 'Write a page whose name ends in .html, open it in a browser, and print it to PDF.';
 const WAY_TO_WORKBOOK =
@@ -30,7 +30,7 @@ export function listFormat({ out, json }: { readonly out?: string; readonly json
       hint: WAY_TO_PDF,
     });
   if (format === 'xlsx')
-    throw new KeyferryError('usage', `keyferry cannot write workbooks, so ${out} was not written.`, {
+    throw new KeyferryError('usage', `This command cannot write a workbook, so ${out} was not written.`, {
       hint: WAY_TO_WORKBOOK,
     });
   return format === 'html' || format === 'json' ? format : 'csv';

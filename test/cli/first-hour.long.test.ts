@@ -140,11 +140,9 @@ soakGroup('a survey', () => {
     await run('simulator fill token --count 3 --prefix app-');
     await run('simulator fill token --count 2 --type ec-p256');
     const survey = await run('survey token --to account');
-    expect(survey).toContain(
-      'yubihsm-to-kms-symmetric moves it to account, and it passes through this computer in plaintext',
-    );
+    expect(survey).toMatch(/move +3 keys .* it passes through this computer in plaintext/);
     expect(await follow(run, survey)).toMatch(/3 of 3 keys will move[\s\S]*2 of 2 keys will move/);
-    expect(await run('survey token --to spare')).toContain('to-hsm moves it to spare');
+    expect(await run('survey token --to spare')).toContain('keyferry plan to-hsm');
   });
 });
 

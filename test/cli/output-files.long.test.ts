@@ -50,12 +50,12 @@ soakTest('survey and report take HTML and JSON from the extension, unless an opt
 });
 
 test.each([
-  ['keys.XLSX', 'ends in .csv'],
-  ['keys.pdf', 'print it to PDF'],
-])('%s is refused before a device or a run is read', async (name, wayOn) => {
+  ['keys.XLSX', 'ends in .csv', []],
+  ['keys.pdf', 'print it to PDF', [SURVEY]],
+])('%s is refused before a device or a run is read', async (name, wayOn, others) => {
   const fixture = new MigrationFixture();
   fixture.write('devices.yaml', 'this is no devices file');
-  for (const command of [SURVEY, ['report', '--out']]) {
+  for (const command of [...others, ['report', '--out']]) {
     const { code, stderr } = await fixture.keyferry(...command, name);
     expect([code, stderr]).toEqual([2, expect.stringContaining(wayOn)]);
   }
@@ -64,7 +64,7 @@ test.each([
 
 soakTest('the survey says how to write the list of keys, which is sorted and ready for waves', async () => {
   const fixture = await withKeys();
-  expect((await fixture.keyferry('survey')).stdout).toContain('keyferry survey source --to target --out keys.csv');
+  expect((await fixture.keyferry('survey')).stdout).toContain('keyferry survey source --to target --out keys.xlsx');
   expect((await fixture.keyferry(...SURVEY, 'keys.csv')).stderr).toContain('under "keys" in migration.yaml');
   const [heading = '', ...rows] = read(fixture, 'keys.csv').trimEnd().split('\r\n');
   expect(heading).toMatch(/,concerns,wave,owner,disposition,decided-by,decision-reason,elsewhere$/);

@@ -70,10 +70,10 @@ soakTest('a device has one total, and its survey names what the routes do not sh
   expect(await onTerminal(fixture, 'check')).toContain('of 7 objects');
   const summary = await onTerminal(fixture, 'survey', 'source');
   const page = await onTerminal(fixture, 'survey', 'source', '--format', 'html');
-  expect(summary).toMatch(/^6 keys on source/);
+  expect(summary).toMatch(/^source .* 6 keys/);
   for (const text of [summary, page]) {
     expect(text).toContain('keys.csv leaves out 3 keys: web-0001, web-0001, web-0002.');
-    expect(text).toContain('Several keys have the same label: web-0001 (2 keys).');
+    expect(text).toContain('another key has the same label');
     expect(text).toMatch(/source also has 1 object that no key takes along: .*config.* these are 7 objects/);
   }
   const labels = [...page.matchAll(/^,?\["([\w-]+)"/gm)].map(([, label]) => label);

@@ -18,7 +18,7 @@ soakTest('the list has a column only for the questions that this migration will 
   expect(await furtherColumns(tokens)).toBe('');
   const signer = { label: 'tls', type: 'ec', uses: ['sign'], isExportable: false } as const;
   const uncertified = await withKeyPairs([signer], simulated('target', 'pkcs11'));
-  expect(await furtherColumns(uncertified)).toBe('trust-statement');
+  expect(await furtherColumns(uncertified)).toBe('trust-statement,subject');
 
   const toKms = await withKeyPairs([{ label: 'mail', type: 'rsa', uses: ['sign', 'decrypt'] }]);
   expect(await furtherColumns(toKms)).toBe('trust-statement,kms-usage,allow-lost');

@@ -11,12 +11,13 @@ import { usualMigration } from '../../operations/project/find-project.ts';
 import { readMigration } from '../../playbook/migration-file.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import { namedKey } from '../../records/plans/key-list.ts';
-import { listFormat, warnAboutName } from '../output-name.ts';
+import { expectedFormat, listFormat, warnAboutName } from '../output-name.ts';
 import { type CommonOptions, migrationPath, type Shell } from '../shell.ts';
 import { writeSurvey } from '../survey-file.ts';
 import { createScreen } from '../terminal/screen.ts';
+import { showSections } from '../views/components/sections.ts';
 import { findStanding, showStanding } from '../views/next-view.ts';
-import { type SurveyFormat, showSurvey } from '../views/survey-view.ts';
+import { type SurveyFormat, showSurvey, surveyNotesSection } from '../views/survey-view.ts';
 
 export interface SurveyOptions {
   readonly to: readonly string[];
@@ -35,7 +36,8 @@ export async function survey(
     throw new KeyferryError('usage', "Missing required argument 'DEVICE'", {
       hint: 'Name a device of the devices file, or go to the folder of a migration.',
     });
-  const fileFormat = given.format ?? listFormat(given);
+  const isWorkbook = !given.json && expectedFormat(given.out ?? '') === 'xlsx';
+  const fileFormat = given.format ?? (isWorkbook ? 'xlsx' : listFormat(given));
   await warnAboutName(shell, given.out, fileFormat);
   const isNamed = device === undefined || given.namedMigration !== undefined;
   const migration = isNamed ? readMigration(path) : usualMigration(given);
@@ -45,12 +47,16 @@ export async function survey(
   const result = { ...(await surveyWithRemarks(shell, name, options)), commands: [] };
   const screen = createScreen(shell.io, options.carried);
   if (options.out !== undefined) {
-    const aboutCopy = await writeSurvey(screen, result, { path: options.out, format: fileFormat, migration });
+    const aboutCopy = await writeSurvey(result, { path: options.out, format: fileFormat, migration });
+    const isList = !options.json && (fileFormat === 'csv' || fileFormat === 'xlsx');
+    if (isList) await showSections(screen, [surveyNotesSection(screen, result)]);
     await screen.note(`Survey of ${name} written to ${options.out}${aboutCopy}`);
-    if (fileFormat === 'csv' && !options.json && name === migration?.from && migration.keys === undefined) {
-      await screen.note(
-        `To use it as your list of keys, fill in the empty columns that you need, such as "wave" and "owner", and name the file under "keys" in ${basename(migration.file)}. The column "elsewhere" takes "none" if no unlisted data needs the old key, and the other statements take "confirmed".`,
-      );
+    if (isList && name === migration?.from && migration.keys === undefined) {
+      const filling =
+        fileFormat === 'xlsx'
+          ? 'Have the teams answer in its yellow cells.'
+          : 'Fill in the columns that you need, such as "wave" and "owner". The column "elsewhere" takes "none" if no unlisted data needs the old key, and the other statements take "confirmed".';
+      await screen.note(`${filling} Then name the file under "keys" in ${basename(migration.file)}.`);
       await screen.next('migrate --dry-run');
     }
     return 0;

@@ -1,7 +1,7 @@
 /** Shows a survey: a summary that fits on a screen, or every key as a page, CSV, JSON or CycloneDX. */
 
 import { createHash } from 'node:crypto';
-import { SURVEY_ROUTES, type SurveyRoute } from '../../operations/migration/survey/routes.ts';
+import type { SurveyRoute } from '../../operations/migration/survey/routes.ts';
 import type { SurveyedKey } from '../../operations/migration/survey/survey.ts';
 import type { SurveyCommand } from '../../operations/migration/survey/survey-commands.ts';
 import { surveyCsv } from '../../operations/migration/survey/survey-csv.ts';
@@ -9,13 +9,14 @@ import { surveyCyclonedx } from '../../operations/migration/survey/survey-cyclon
 import { surveyJson } from '../../operations/migration/survey/survey-json.ts';
 import type { RemarkedSurvey } from '../../operations/migration/survey/survey-remarks.ts';
 import { countsAsKey, uncountedText } from '../../operations/status/key-total.ts';
-import { count, quantity } from '../../primitives/encoding/quantities.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
 import { compareNames, firstNames } from '../../primitives/encoding/wording.ts';
 import { shownLabel, shownName } from '../../primitives/keys/key-record.ts';
-import { groupBy } from '../../primitives/lists-by-key.ts';
-import { escapeControls, laidOut } from '../terminal/display-width.ts';
+import { addTo, groupBy } from '../../primitives/lists-by-key.ts';
+import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
-import { type Cell, tableLines } from '../terminal/table.ts';
+import { type Group, groupLines } from './components/groups.ts';
+import { notesSection, type Section, showSections } from './components/sections.ts';
 
 export interface SurveyResult extends RemarkedSurvey {
   /** Shown only in the summary. */
@@ -29,9 +30,8 @@ export interface SurveyResult extends RemarkedSurvey {
 export type SurveyFormat = 'summary' | 'csv' | 'html' | 'json' | 'cyclonedx';
 
 export const SURVEY_WRITERS: Readonly<
-  Record<SurveyFormat, (result: SurveyResult, screen: Screen) => AsyncIterable<string> | Iterable<string>>
+  Record<Exclude<SurveyFormat, 'summary'>, (result: SurveyResult) => AsyncIterable<string> | Iterable<string>>
 > = {
-  summary: summaryLines,
   csv: surveyCsv,
   html: htmlLines,
   json: surveyJson,
@@ -39,84 +39,86 @@ export const SURVEY_WRITERS: Readonly<
 };
 
 export async function showSurvey(screen: Screen, result: SurveyResult, format: SurveyFormat): Promise<void> {
-  await resultLines(screen, SURVEY_WRITERS[format](result, screen));
-  if (format !== 'summary' || result.keys.length === 0) return;
+  if (format !== 'summary') return await resultLines(screen, SURVEY_WRITERS[format](result));
+  await showSections(screen, summaryOf(screen, result));
+  if (result.keys.length === 0) return;
+  await screen.result('');
+  for (const command of new Set(result.keys.flatMap(({ route, by }) => (route === 'clone' ? [by] : []))))
+    await resultLines(screen, [`  To copy a key: ${command}`]);
   for (const { purpose, command } of result.commands) await screen.next(command, purpose);
   await screen.next(
     `${commandOf(result)} --format html --out survey.html`,
     result.hasNext ? 'see every key' : undefined,
   );
-  if (result.lacksList) await screen.next(`${commandOf(result)} --out keys.csv`, 'write a list of keys for waves');
+  if (result.lacksList) await screen.next(`${commandOf(result)} --out keys.xlsx`, 'ask the teams');
 }
 
 const commandOf = ({ source, targets }: SurveyResult): string =>
   `survey ${source.settings.name}${targets.map((each) => ` --to ${each.settings.name}`).join('')}`;
 
-const ROUTES = Object.keys(SURVEY_ROUTES) as readonly SurveyRoute[];
+/** The table has its rows in this order. */
+const TITLES: Readonly<Record<SurveyRoute, string>> = {
+  decide: 'decide',
+  move: 'move',
+  'move-pair': 'move',
+  clone: 'clone',
+  're-encrypt': 'replace',
+  're-issue': 'replace',
+  nothing: 'no work',
+};
 
-/** Groups the keys of a route by their reason. The largest group comes first. */
-function groupsOf(
-  keys: readonly SurveyedKey[],
-  route: SurveyRoute,
-): readonly (readonly [string, readonly SurveyedKey[]])[] {
-  const groups = groupBy(
-    keys.filter((key) => key.route === route),
-    ({ reason }) => reason,
-  );
-  return [...groups].sort(([, a], [, b]) => b.length - a.length);
-}
-
-/** Number of reasons that the summary shows for each route. */
+/** The number of rows that the table has for each route, besides one for all other reasons. */
 const SHOWN_REASONS = 3;
 const SHOWN_LABELS = 3;
 
-async function* summaryLines(result: SurveyResult, screen: Screen): AsyncIterable<string> {
-  const { source, targets } = result;
-  const keys = result.keys.filter(({ record }) => countsAsKey(record));
-  const remarks = result.remarks.map((remark) =>
-    laidOut(`${screen.styles.yellow('!')} ${escapeControls(remark)}`, screen.width),
+const labelsOf = (keys: readonly SurveyedKey[]): readonly string[] =>
+  keys.map(({ record }) => shownLabel(record) || shownName(record)).sort(compareNames);
+
+function groupsOf(keys: readonly SurveyedKey[], hasSeveralTargets: boolean): readonly Group[] {
+  const remarkOf = ({ reason, brief, to }: SurveyedKey): string =>
+    brief === undefined ? reason : [hasSeveralTargets && to && `to ${to}`, brief].filter(Boolean).join('; ');
+  const byRoute = groupBy(keys, ({ route }) => route);
+  return (Object.keys(TITLES) as SurveyRoute[]).flatMap((route) => {
+    const all = [...groupBy(byRoute.get(route) ?? [], remarkOf)].sort(([, a], [, b]) => b.length - a.length);
+    const rest = all.slice(SHOWN_REASONS).flatMap(([, group]) => group);
+    const shown = [...all.slice(0, SHOWN_REASONS), ...(rest.length === 0 ? [] : [['other reasons', rest] as const])];
+    const noun = route === 'move-pair' || route === 're-issue' ? 'key pair' : 'key';
+    return shown.map(([remark, group]) => ({
+      title: TITLES[route],
+      count: group.length,
+      noun,
+      names: labelsOf(group),
+      remark,
+    }));
+  });
+}
+
+/** The owners must know these things too, so they also stand on the screen of a command that writes their list. */
+export function surveyNotesSection(screen: Screen, { keys, remarks }: SurveyResult): Section {
+  const concerned = new Map<string, SurveyedKey[]>();
+  for (const key of keys)
+    for (const concern of countsAsKey(key.record) ? key.concerns : []) addTo(concerned, concern, key);
+  const concerns = [...concerned].map(
+    ([concern, group]) =>
+      `${quantity(group.length, 'key')} (${firstNames([...new Set(labelsOf(group))], SHOWN_LABELS)}): ${concern}.`,
   );
-  const { styles, width } = screen;
+  return notesSection(screen, [...remarks, ...concerns]);
+}
+
+function summaryOf(screen: Screen, result: SurveyResult): readonly Section[] {
+  const { source, targets } = result;
   const { settings, description } = source;
-  const where =
-    targets.length === 0 ? '' : ` and how they get to ${targets.map((each) => each.settings.name).join(' or ')}`;
-  yield styles.bold(
-    escapeControls(
-      `${quantity(keys.length, 'key')} on ${settings.name} (${description.model || settings.adapter})${where}`,
-    ),
+  const keys = result.keys.filter(({ record }) => countsAsKey(record));
+  const where = targets.length === 0 ? '' : ` → ${targets.map((each) => each.settings.name).join(' or ')}`;
+  const heading = screen.styles.bold(
+    escapeControls(`${settings.name} (${description.model || settings.adapter})${where}`),
   );
   const uncounted = uncountedText(result.keys.map(({ record }) => record));
-  if (uncounted !== '') yield styles.dim(`This does not count ${uncounted}.`);
-  if (keys.length === 0) return yield* remarks;
-  yield '';
-  const rows: (readonly Cell[])[] = [];
-  for (const route of ROUTES) {
-    const groups = groupsOf(keys, route);
-    const reasons = groups.slice(0, SHOWN_REASONS).map(([reason, group]) => {
-      const labels = group.map(({ record }) => shownLabel(record) || shownName(record)).sort(compareNames);
-      return `${groups.length > 1 ? `${count(group.length)}: ` : ''}${reason} (${firstNames(labels, SHOWN_LABELS)})`;
-    });
-    const total = groups.reduce((sum, [, group]) => sum + group.length, 0);
-    const hidden = groups.slice(SHOWN_REASONS).reduce((sum, [, group]) => sum + group.length, 0);
-    if (hidden > 0) reasons.push(`${count(hidden)}: other reasons`);
-    for (const [index, reason] of reasons.entries()) {
-      rows.push(
-        index > 0 ? ['', '', reason] : [count(total), { text: SURVEY_ROUTES[route], paint: styles.bold }, reason],
-      );
-    }
-  }
-  const columns = [{ title: 'KEYS', align: 'right' as const }, { title: 'ROUTE' }, { title: 'WHY', wraps: true }];
-  yield* tableLines(rows, { columns, styles, width });
-  const concerns = new Map<string, number>();
-  for (const each of keys.flatMap((key) => key.concerns)) concerns.set(each, (concerns.get(each) ?? 0) + 1);
-  if (concerns.size + remarks.length > 0) yield '';
-  yield* remarks;
-  for (const [concern, many] of concerns)
-    yield `${styles.yellow('!')} ${escapeControls(`${quantity(many, 'key')}: ${concern}`)}`;
-  yield '';
-  for (const command of new Set(keys.flatMap(({ route, by }) => (route === 'clone' ? [by] : [])))) {
-    yield `  To copy a key: ${command}`;
-  }
+  return [
+    [`${heading}   ${quantity(keys.length, 'key')}${uncounted && `, besides ${uncounted}`}`],
+    groupLines(screen, groupsOf(keys, targets.length > 1)),
+    surveyNotesSection(screen, result),
+  ];
 }
 
 async function* htmlLines(result: SurveyResult): AsyncIterable<string> {

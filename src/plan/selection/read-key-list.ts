@@ -19,6 +19,7 @@ import { Problems, summarise } from '../../primitives/errors/problems.ts';
 import { labelHex, labelText } from '../../primitives/keys/key-record.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { suggestion } from '../../primitives/schema/nearest.ts';
+import { unguarded } from '../../primitives/storage/guarded-text.ts';
 import { readNamedFile } from '../../primitives/storage/read-file.ts';
 import {
   cellAddress,
@@ -218,7 +219,7 @@ function continuesText(heading: TableRow, row: TableRow, at: number): boolean {
 }
 
 function rowsOf(
-  { heading, columns, rows, titleRows, hidden }: Table<Columns | null>,
+  { heading, columns, rows, titleRows, hasQuestions, hidden }: Table<Columns | null>,
   { file, problems, notes }: Reading,
 ): KeyRow[] {
   const refuse = ({ line, column }: TableCell, message: string, hint?: string): undefined =>
@@ -256,7 +257,7 @@ function rowsOf(
   for (const cell of heading.filter(({ text }, at) => isPreparedColumn(text) && at !== preparedAt))
     refuse(cell, `the column ${cell.text} would be ignored`, `prepared keys belong into ${PREPARED_COLUMN}, once`);
 
-  if (titleRows)
+  if (titleRows && !hasQuestions)
     notes.push(`keyferry ignores ${quantity(titleRows, 'row')} above the heading in row ${heading[0]?.line}`);
 
   const refuseFlaw = (cell: TableCell): undefined =>
@@ -312,8 +313,7 @@ function rowsOf(
   const labelIn = (cell: TableCell | undefined): string | undefined => {
     if (cell?.storedAs === 'date')
       return refuse(cell, `a spreadsheet has turned the label into the date ${cell.text}`, AS_TEXT);
-    // keyferry writes this apostrophe into its own CSV, so that no spreadsheet takes the label for a formula.
-    return cell?.text.replace(/^'(?=[=+\-@])/, '');
+    return cell && unguarded(cell.text);
   };
   const preparedMistake = preparedCellChecker();
 

@@ -25,6 +25,8 @@ export interface Table<Columns> {
   readonly rows: Iterable<TableRow>;
   /** The number of rows above the heading that are not empty. */
   readonly titleRows?: number;
+  /** True if the only such row has the questions of a form. */
+  readonly hasQuestions?: boolean;
   /** Only for a workbook. */
   readonly hidden?: HiddenCells;
 }
@@ -61,6 +63,7 @@ export function resembledTitle(title: string, known: readonly string[]): string 
 
 /** Returns null if none of the first rows is a heading. */
 export function tableIn<Columns>(rows: IterableIterator<TableRow>, test: HeadingTest<Columns>): Table<Columns> | null {
+  let hasQuestions = false;
   for (let row = 0; row < HEADING_ROWS; row += 1) {
     const heading: TableRow | undefined = rows.next().value;
     if (heading === undefined) break;
@@ -72,7 +75,8 @@ export function tableIn<Columns>(rows: IterableIterator<TableRow>, test: Heading
           .replaceAll(/[\s_-]+/g, ' '),
       ),
     );
-    if (columns !== null) return { heading, columns, rows, titleRows: row };
+    if (columns !== null) return { heading, columns, rows, titleRows: row, hasQuestions };
+    hasQuestions = row === 0 && heading.filter(({ text }) => text.includes('?')).length > 2;
   }
   return null;
 }

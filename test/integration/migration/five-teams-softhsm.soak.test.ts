@@ -75,7 +75,7 @@ function answersFor({ label = '' }: Readonly<Record<string, string>>): Readonly<
   };
 }
 
-test('five teams, four waves and two approvers take at most 32 commands and three edits', async () => {
+test('five teams, four waves and two approvers take at most 26 commands and three edits', async () => {
   const tokens = join(folderOfTest(), 'softhsm');
   const old = makeSoftHsmToken({ dir: tokens, label: 'old', pin: PIN });
   makeSoftHsmToken({ dir: tokens, label: 'new', pin: PIN });
@@ -96,7 +96,7 @@ test('five teams, four waves and two approvers take at most 32 commands and thre
   const { commands, edits, signedTexts, transcript } = administrator;
 
   expect(last).toMatch(/^Valid: .* with 14 valid approvals/);
-  expect(commands.length, transcript).toBeLessThanOrEqual(32);
+  expect(commands.length, transcript).toBeLessThanOrEqual(26);
   expect(edits.length, transcript).toBeLessThanOrEqual(3);
   const rounds = signedTexts.map((text) => /wave \w+$|stage retire-\d$/m.exec(text)?.[0]);
   expect(rounds).toEqual([

@@ -135,8 +135,8 @@ describe.each([
   it('shows the summary to people, and every key as CSV or a page', async () => {
     const { code, stdout } = await keyferry(['survey', 'source', ...common]);
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^12 keys on source.*\nThis does not count 3 public keys/);
-    expect(stdout).toMatch(/2 +replace, and certify the new key/);
+    expect(stdout).toMatch(/^source .* 12 keys, besides 3 public keys/);
+    expect(stdout).toMatch(/replace +\d key pair/);
     const csv = await keyferry(['survey', 'source', '--format', 'csv', ...common]);
     expect(csv.stdout.trimEnd().split('\r\n')).toHaveLength(16);
     const page = await keyferry(['survey', 'source', '--format', 'html', ...common]);

@@ -348,6 +348,10 @@ const PACKAGE_HOMES: Readonly<Record<string, { readonly homes: readonly string[]
   yauzl: { homes: ['src/primitives/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
   saxes: { homes: ['src/primitives/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
   numfmt: { homes: ['src/primitives/storage/workbook/'], reason: 'it is loaded only when a workbook is read' },
+  'excel-builder-vanilla': {
+    homes: ['src/primitives/storage/workbook/write-form.ts'],
+    reason: 'it is loaded only when a workbook is written',
+  },
   koffi: {
     homes: [
       'src/adapters/pkcs11/native/',

@@ -95,14 +95,15 @@ function shown(key: SurveyedKey, route: Route, to: string): SurveyedKey {
     return { record, concerns, route: 'decide', reason: `${route.reason}${offer}${byFile ? `; ${key.reason}` : ''}` };
   }
   const { playbook: by, question } = route;
-  if (question !== undefined) return { ...key, route: 'decide', reason: question, to, by };
+  if (question !== undefined) return { ...key, route: 'decide', reason: question, brief: undefined, to, by };
   if (route.kind === 'replace') {
     if (key.by === by) return key;
-    const reason = `${key.refusal?.reason ?? record.reason}; ${by} generates a new key on ${to}`;
-    return { ...key, route: key.route === 're-issue' ? key.route : 're-encrypt', reason, to, by };
+    const brief = key.refusal?.reason ?? record.reason ?? '';
+    const reason = `${brief}; ${by} generates a new key on ${to}`;
+    return { ...key, route: key.route === 're-issue' ? key.route : 're-encrypt', reason, brief, to, by };
   }
   const moving = record.class === 'private' ? 'move-pair' : 'move';
   return key.route === moving && key.by === by
     ? key
-    : { ...key, route: moving, reason: `${by} moves it to ${to}`, to, by };
+    : { ...key, route: moving, reason: `${by} moves it to ${to}`, brief: '', to, by };
 }

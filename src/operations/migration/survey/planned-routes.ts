@@ -14,6 +14,8 @@ export class PlannedRoutes {
   readonly #routes = new Map<string, Choice>();
   /** For keys that no plan can move: the playbook that moves them if somebody accepts that restrictions get lost. */
   readonly #lossy = new Map<string, string>();
+  readonly #losses = new Map<string, readonly string[]>();
+  readonly #twins = new Set<string>();
 
   /** Maps the label of a key with versions to the name of its oldest version. */
   readonly #oldest = new Map<string, string>();
@@ -27,12 +29,13 @@ export class PlannedRoutes {
     const { playbook, exposesPlaintext } = head;
     const [obstacle] = head.blocks;
     const to = this.#target;
-    const clear = exposesPlaintext ? ', and it passes through this computer in plaintext' : '';
-    const moving = { reason: `${playbook} moves it to ${to}${clear}`, to, by: playbook };
+    const brief = exposesPlaintext ? 'it passes through this computer in plaintext' : '';
+    const moving = { reason: `${playbook} moves it to ${to}${brief && `, and ${brief}`}`, brief, to, by: playbook };
+    this.#noteTwins(items);
     const move: Choice = { route: 'move', ...moving };
     const movePair: Choice = { route: 'move-pair', ...moving };
     const there: Choice = { route: 'nothing', reason: `is already on ${to}`, to };
-    for (const { action, reason, source, causes } of items) {
+    for (const { action, reason, source, causes, lacks } of items) {
       if (source.kind !== 'key') continue;
       const name = nameOf(source.record);
       if (source.record.versions !== undefined) this.#oldest.set(source.record.label, name);
@@ -51,16 +54,42 @@ export class PlannedRoutes {
       else if (action !== 'move' || obstacle !== undefined)
         this.#routes.set(name, { route: 'decide', reason: obstacle ?? reason ?? `cannot move to ${to}` });
       else this.#routes.set(name, source.record.class === 'private' ? movePair : move);
+      const losses = lacks ?? causes?.find(({ code }) => code === 'lost-restrictions')?.values;
+      if (losses !== undefined) this.#losses.set(name, losses);
     }
+  }
+
+  #noteTwins(items: SurveyPlan['items']): void {
+    const firstKeys = new Map<string, KeyRecord>();
+    for (const { source } of items) {
+      if (source.kind !== 'key' || source.record.class === 'public') continue;
+      const material = source.record.locator.fingerprint?.value;
+      if (material === undefined) continue;
+      const first = firstKeys.get(material);
+      if (first === undefined) firstKeys.set(material, source.record);
+      else for (const record of [first, source.record]) this.#twins.add(nameOf(record));
+    }
+  }
+
+  /** True if the fingerprints of a plan show that another key has the same material. */
+  hasTwin(record: KeyRecord): boolean {
+    return this.#twins.size > 0 && this.#twins.has(nameOf(record));
+  }
+
+  /** Returns the words of `allow_lost` that the copy would need, as far as a plan has found any. */
+  lossesOf(record: KeyRecord): readonly string[] | undefined {
+    return this.#losses.size === 0 ? undefined : this.#losses.get(nameOf(record));
   }
 
   /** Adds a plan that lets the copies lose restrictions. */
   addLossy({ head, items }: SurveyPlan): void {
     if (head.blocks.length > 0) return;
-    for (const { action, source } of items) {
+    for (const { action, source, lacks = [] } of items) {
       if (action !== 'move' || source.kind !== 'key') continue;
       const name = nameOf(source.record);
-      if (this.#isOpen(name)) this.#lossy.set(name, head.playbook);
+      if (!this.#isOpen(name)) continue;
+      this.#lossy.set(name, head.playbook);
+      if (lacks.length > 0) this.#losses.set(name, [...new Set([...(this.#losses.get(name) ?? []), ...lacks])]);
     }
   }
 

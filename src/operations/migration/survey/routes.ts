@@ -16,6 +16,8 @@ export type SurveyRoute = keyof typeof SURVEY_ROUTES;
 export interface Choice {
   readonly route: SurveyRoute;
   readonly reason: string;
+  /** Only if the reason names a playbook: the part of it that the route does not say. It may be empty. */
+  readonly brief?: string | undefined;
   /** Name of the device that the key can go to. */
   readonly to?: string;
   /** The name of the playbook that moves or replaces the key, or the vendor's command that copies it. */

@@ -1,14 +1,18 @@
 /** Writes a survey as CSV, and tells such a file from the list of keys that people have made of it. */
 import { decisionFieldOf } from '../../../playbook/answers/decision-kinds.ts';
 import { keyKind, labelText } from '../../../primitives/keys/key-record.ts';
+import { guarded, looksLikeValue } from '../../../primitives/storage/guarded-text.ts';
 import { type CsvColumns, csvCell } from '../../report/csv.ts';
-import { columnsToFill } from './list-columns.ts';
+import { columnsToFill } from './questions.ts';
 import type { SurveyedKey } from './survey.ts';
 import type { DeviceSurvey } from './survey-device.ts';
 
+/** A spreadsheet would turn the id 0012 into 12. */
+const guardedId = (id: string): string => (looksLikeValue(id) ? `0x${id}` : id);
+
 export const SURVEY_COLUMNS: CsvColumns<SurveyedKey> = {
-  label: ({ record }) => record.label,
-  id: ({ record }) => record.id,
+  label: ({ record }) => guarded(record.label),
+  id: ({ record }) => guardedId(record.id),
   class: ({ record }) => record.class,
   type: ({ record }) => keyKind(record),
   route: ({ route }) => route,
@@ -21,18 +25,19 @@ export const SURVEY_COLUMNS: CsvColumns<SurveyedKey> = {
 /** The CSV of every release begins with these columns. */
 export const SURVEY_CSV_START = 'label,id,class,type,route,reason,to,by,concerns';
 
-/** The columns that people fill in follow those of the survey, and are empty. */
-export function* surveyCsv(survey: DeviceSurvey): Iterable<string> {
+/** The columns that people fill in follow those of the survey, and are empty. `start` precedes the heading. */
+export function* surveyCsv(survey: DeviceSurvey, start = ''): Iterable<string> {
   const empty = columnsToFill(survey);
   const line = (cells: readonly (string | number | null)[]): string =>
     `${cells.map(csvCell).join(',')}${','.repeat(empty.length)}\r`;
-  yield `${[SURVEY_CSV_START, ...empty].join(',')}\r`;
+  yield `${start}${[SURVEY_CSV_START, ...empty].join(',')}\r`;
   for (const key of survey.keys) yield line(Object.values(SURVEY_COLUMNS).map((cell) => cell(key)));
-  for (const cells of objectRows(survey)) yield line(cells);
+  for (const { label, id, kind } of loneObjects(survey))
+    yield line([guarded(label), guardedId(id), kind, kind, 'object', 'no key takes it along', '', '', '']);
 }
 
 /** Without a row, a migration would leave out the certificates and data objects that no key takes along. */
-function objectRows({ keys, objects }: DeviceSurvey): readonly (readonly string[])[] {
+export function loneObjects({ keys, objects }: DeviceSurvey): readonly Record<'label' | 'id' | 'kind', string>[] {
   const lone = (objects ?? []).filter(({ kind }) => kind === 'certificate' || kind === 'data');
   // A YubiHSM lists such objects among its keys.
   const listed = new Set(
@@ -43,10 +48,12 @@ function objectRows({ keys, objects }: DeviceSurvey): readonly (readonly string[
   const rows = lone.flatMap(({ kind, id, label }) => {
     const text = labelText(label) ?? '';
     if (listed.has(`${id}/${label}`) || text + id === '') return [];
-    return [[text, id, kind, kind, 'object', 'no key takes it along', '', '', '']];
+    return [{ label: text, id, kind }];
   });
   // Objects with one name share their row.
-  return [...new Map(rows.map((row) => [JSON.stringify(row), row]))].sort().map(([, row]) => row);
+  return [...new Map(rows.map((row) => [JSON.stringify(row), row]))]
+    .sort(([one], [other]) => (one < other ? -1 : 1))
+    .map(([, row]) => row);
 }
 
 /** A quoted cell can contain commas and line breaks (RFC 4180, section 2). */

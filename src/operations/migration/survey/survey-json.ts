@@ -17,8 +17,9 @@ export function* surveyJson(survey: DeviceSurvey): Iterable<string> {
     ...(notes.length > 0 && { notes }),
   };
   yield `${JSON.stringify(head).slice(0, -1)},"keys":[`;
-  for (const [index, { record, refusal: _refusal, to = null, by = null, ...verdict }] of keys.entries()) {
-    yield JSON.stringify({ ...keyJson(record), ...verdict, to, by }) + (index === keys.length - 1 ? '' : ',');
+  for (const [index, { record, route, reason, concerns, to = null, by = null }] of keys.entries()) {
+    yield JSON.stringify({ ...keyJson(record), route, reason, concerns, to, by }) +
+      (index === keys.length - 1 ? '' : ',');
   }
   yield ']}';
 }

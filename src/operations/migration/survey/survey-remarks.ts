@@ -1,4 +1,4 @@
-/** Surveys a device for people, and also names double labels, other objects, and keys that a list lacks. */
+/** Surveys a device for people, and also names shared labels, other objects, and keys that a list lacks. */
 
 import { basename } from 'node:path';
 import { readDecisions, rowFinder } from '../../../plan/selection/listed-keys.ts';
@@ -11,7 +11,7 @@ import { type KeyRecord, shownLabel, shownName } from '../../../primitives/keys/
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { type Caller, type SessionOptions, withDevicePool } from '../../caller.ts';
 import { countsAsKey } from '../../status/key-total.ts';
-import { byName } from './survey.ts';
+import { byName, type SurveyedKey } from './survey.ts';
 import { type DeviceSurvey, surveyDevice, surveyNotes } from './survey-device.ts';
 
 export interface RemarkedSurvey extends DeviceSurvey {
@@ -22,17 +22,27 @@ export interface RemarkedSurvey extends DeviceSurvey {
 const NAMED = 5;
 
 /** For the devices of a migration, the keys have the routes that `migrate` would choose. */
-export function surveyWithRoutes(
+export async function surveyWithRoutes(
   caller: Caller,
   name: string,
   options: Parameters<typeof surveyDevice>[2],
 ): Promise<DeviceSurvey> {
   const { migrationFile: file } = options;
-  if (file === undefined || options.to.length !== 1) return surveyDevice(caller, name, options);
-  return withDevicePool({ ...caller, trials: new Map() }, {}, async (pooled) => {
-    const survey = await surveyDevice(pooled, name, options);
+  if (file === undefined || options.to.length !== 1) return withSharedLabels(await surveyDevice(caller, name, options));
+  return await withDevicePool({ ...caller, trials: new Map() }, {}, async (pooled) => {
+    const survey = withSharedLabels(await surveyDevice(pooled, name, options));
     return await (await import('../routes/read-routes.ts')).withRoutes(pooled, options, file, survey);
   });
+}
+
+function withSharedLabels(survey: DeviceSurvey): DeviceSurvey {
+  const labelOf = ({ record }: SurveyedKey): string => (countsAsKey(record) ? shownLabel(record) : '');
+  const [seen, shared] = [new Set<string>(), new Set<string>()];
+  for (const label of survey.keys.map(labelOf)) (label !== '' && seen.has(label) ? shared : seen).add(label);
+  const keys = survey.keys.map((key) =>
+    shared.has(labelOf(key)) ? { ...key, concerns: ['another key has the same label', ...key.concerns] } : key,
+  );
+  return { ...survey, keys };
 }
 
 export async function surveyWithRemarks(
@@ -51,7 +61,7 @@ export async function surveyWithRemarks(
   return {
     ...survey,
     keys: survey.keys.toSorted(byName),
-    remarks: [...surveyNotes(survey), ...unlisted, ...doubleLabels(keys), ...otherObjects(survey, keys.length)],
+    remarks: [...surveyNotes(survey), ...unlisted, ...otherObjects(survey, keys.length)],
   };
 }
 
@@ -69,17 +79,6 @@ async function unlistedKeys(
   if (names.length === 0) return [];
   return [
     `${basename(migration.keys)} leaves out ${quantity(names.length, 'key')}: ${namesAndMore(names.sort(), NAMED)}. A key stays on ${device} until it has a row in that list.`,
-  ];
-}
-
-function doubleLabels(keys: readonly KeyRecord[]): readonly string[] {
-  const counts = new Map<string, number>();
-  for (const label of keys.map((key) => shownLabel(key))) counts.set(label, (counts.get(label) ?? 0) + 1);
-  const doubles: string[] = [];
-  for (const [label, many] of counts) if (label !== '' && many > 1) doubles.push(`${label} (${many} keys)`);
-  if (doubles.length === 0) return [];
-  return [
-    `Several keys have the same label: ${namesAndMore(doubles.sort(), NAMED)}. A row in a list of keys needs the id to name one of them.`,
   ];
 }
 

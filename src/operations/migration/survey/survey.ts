@@ -22,9 +22,11 @@ import type { Choice, SurveyRoute } from './routes.ts';
 
 export interface SurveyedKey extends Choice {
   readonly record: KeyRecord;
-  /** Weak or outdated properties of the key or its certificates. */
+  /** Weak or outdated properties of the key or its certificates, and what it shares with other keys. */
   readonly concerns: readonly string[];
   readonly refusal?: Refusal;
+  /** The words of `allow_lost` for what its copy would lack. */
+  readonly losses?: readonly string[];
 }
 
 /** Says why no destination can take an exportable key, and what follows from that. */
@@ -102,6 +104,8 @@ export const isReplaced = ({ route }: SurveyedKey): boolean => route === 're-enc
 export const hasSuccessor = (key: SurveyedKey): boolean =>
   isReplaced(key) && key.to !== undefined && replacingStageOf(key.by) === undefined;
 
+const SAME_MATERIAL = 'another key has the same material';
+
 export function survey(request: SurveyRequest): SurveyedKey[] {
   const { keys, certificates, now } = request;
   const pairs = new Set(keys.filter((key) => key.class === 'private').map(({ id }) => id));
@@ -109,6 +113,7 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
     const own = record.class === 'private' ? (certificates.get(locatorName(record.locator)) ?? []) : [];
     const concerns = [
       ...keyConcerns(record),
+      ...(request.destinations.some(({ planned }) => planned.hasTwin(record)) ? [SAME_MATERIAL] : []),
       ...quantumConcern(record),
       ...own.flatMap((pem) => certificateConcerns(pem, now)),
     ];
@@ -127,8 +132,9 @@ export function survey(request: SurveyRequest): SurveyedKey[] {
     (refusal?.isChosen ? undefined : withoutPlaybook(record, request)) ??
     found.find(({ by, needsName }) => by !== undefined || needsName) ??
     (record.exportable && refusal === undefined ? found[0] : undefined) ??
-    withSuccessor(record, replacement(record, whyItStays(record, request, found), own.length), request);
-    return { record, ...choice, concerns, ...(refusal && { refusal }) };
+    withSuccessor(record, whyItStays(record, request, found), own.length, request);
+    const losses = request.destinations.map(({ planned }) => planned.lossesOf(record)).find(Boolean);
+    return { record, ...choice, concerns, ...(refusal && { refusal }), ...(losses && { losses }) };
   });
 }
 
@@ -206,7 +212,10 @@ function replacement(record: KeyRecord, why: string, certificates: number): Choi
   return choice('decide', 'it may not be used for anything: ask its owner whether anybody needs it');
 }
 
-const OPEN_DATA = 'data may still need the old key: reencrypt-data and commit-data re-encrypt it';
+const withOpenData = (reason: string): Choice => {
+  const brief = `${reason}, but data may still need the old key`;
+  return { route: 're-encrypt', reason: `${brief}: reencrypt-data and commit-data re-encrypt it`, brief };
+};
 
 /**
  * Finds keys about which only earlier runs know something: the key pairs of handovers, and keys with a copy or
@@ -231,9 +240,7 @@ function knownFromRuns(record: KeyRecord, { destinations, ledger }: SurveyReques
   if (key === undefined) return undefined;
   if (!key.isReplaced) return { route: 'nothing', reason: 'has moved, according to earlier runs' };
   const reason = 'has a successor, according to earlier runs';
-  return openDataOf(key) === null
-    ? { route: 'nothing', reason }
-    : { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}` };
+  return openDataOf(key) === null ? { route: 'nothing', reason } : withOpenData(reason);
 }
 
 function arrivedKey(record: KeyRecord, ledger: SurveyRequest['ledger']): Dossier | undefined {
@@ -253,7 +260,7 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
       const key = arrivedKey(record, ledger);
       const isDone = key !== undefined && openDataOf(key) === null;
       if (isDone || !readsData(record, usesIn(record.attributes))) return { route: 'nothing', reason, to: name };
-      return { route: 're-encrypt', reason: `${reason}, but ${OPEN_DATA}`, to: name, by: STAGES.data.playbook };
+      return { ...withOpenData(reason), to: name, by: STAGES.data.playbook };
     }
     if (successor?.state === 'certified-elsewhere') {
       const next = 'no playbook can store its certificate there, so give the certificate to your applications by hand';
@@ -261,13 +268,15 @@ function existingSuccessor(record: KeyRecord, { destinations, ledger }: SurveyRe
     }
     if (successor?.state !== 'uncertified') continue;
     const { by } = successor;
-    return { route: 're-issue', reason: `${reason} without a certificate; ${by} stores it`, to: name, by };
+    const brief = `${reason} without a certificate`;
+    return { route: 're-issue', reason: `${brief}; ${by} stores it`, brief, to: name, by };
   }
   return undefined;
 }
 
 /** Adds the playbook that generates the new key, or says why no device can have one. */
-function withSuccessor(record: KeyRecord, choice: Choice, { destinations }: SurveyRequest): Choice {
+function withSuccessor(record: KeyRecord, why: string, certificates: number, { destinations }: SurveyRequest): Choice {
+  const choice = replacement(record, why, certificates);
   if (choice.route !== 're-encrypt' && choice.route !== 're-issue') return choice;
   const found = destinations.flatMap(({ name, successors, lacksReencryption }) => {
     const successor = successors.get(locatorName(record.locator));
@@ -281,13 +290,19 @@ function withSuccessor(record: KeyRecord, choice: Choice, { destinations }: Surv
       ? 'rewrap-data-keys rewraps its data keys, or your application re-encrypts the data'
       : 'reencrypt-data re-encrypts the data';
     const data = record.class === 'secret' && record.attributes.decrypt ? `; then ${converting}` : '';
-    return { ...choice, reason: reason + data, to: name, by };
+    return { ...choice, reason: reason + data, brief: why, to: name, by };
   }
   for (const { name, successor } of found) {
     if (successor.state !== 'taken') continue;
     const { by } = successor;
     const taken = `the name of its successor is taken on ${name}, by a key that no run in this state directory has generated for it`;
-    return { ...choice, reason: `${choice.reason}, but ${taken}; the plan of ${by} says how to go on`, to: name, by };
+    return {
+      ...choice,
+      reason: `${choice.reason}, but ${taken}; the plan of ${by} says how to go on`,
+      brief: `${why}, but ${taken}`,
+      to: name,
+      by,
+    };
   }
   if (destinations.length === 0) return choice;
   const [first] = found;
