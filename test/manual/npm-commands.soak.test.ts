@@ -1,8 +1,8 @@
-/** Runs the commands of the manual that install or measure keyferry. They need the npm registry, and many minutes. */
+/** Runs the commands of the manual that install, change or measure keyferry. They need the npm registry, and many minutes. */
 import { expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { OWN_LOCK_FOLDER } from '../support/runner/lock-folder.ts';
-import { blockOf, commandsOf } from './page.ts';
+import { blockOf, commandsOf, stepsOf } from './page.ts';
 import { Reader } from './reader.ts';
 
 const printedIn = (page: string): string[] => commandsOf(page).map(({ command }) => command);
@@ -32,6 +32,17 @@ test('a package file and a git address install outside the clone, and run the de
     );
     expect(example).toContain('source can go');
   }
+});
+
+test('the first change of a contributor compiles, and its test passes', async () => {
+  const reader = await inClone();
+  for (const step of stepsOf('CONTRIBUTING.md')) if ('path' in step) reader.save(step);
+  const [jobs, loader] = ['src/adapters/pkcs11/jobs/jobs.ts', 'src/adapters/pkcs11/load-jobs.ts'];
+  const listed = reader.read(jobs).replace('  findKey,\n', '$&  countKeys,\n');
+  reader.write(jobs, `import { countKeys } from './single-keys/count-keys.ts';\n${listed}`);
+  reader.write(loader, reader.read(loader).replace("  'find-key',\n", "$&  'count-keys',\n"));
+  expect(await reader.do('npm ci', 'npm run types', 'npx vitest run count-keys')).toContain('1 passed');
+  expect(await reader.do('npm run generate', 'npm run keyferry -- help count-keys')).toContain('Count the keys');
 });
 
 test('every case of the benchmark works', async () => {

@@ -42,7 +42,7 @@ export const CAPABILITIES_SHAPE: ObjectShape = {
     'switch-off': optional({
       kind: 'boolean',
       description:
-        'false: the device refuses to disable the uses of its keys. By default, keyferry tries that with a session key',
+        'false: the device refuses to disable its keys. By default, keyferry tries that with a session key',
     }),
     'use-limited-keys': optional({
       kind: 'boolean',

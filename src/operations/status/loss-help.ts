@@ -14,7 +14,7 @@ const limit = (risk: string, remedy = OTHER_DEVICE): LossHelp => ({ risk, remedy
 
 const use = (work: string): LossHelp => ({
   risk: `An application that ${work} with the key fails on the new device.`,
-  remedy: 'Choose a device or a kms-usage that has this use, or give the application another key.',
+  remedy: 'Choose a device or a kms-usage that allows this, or give the application another key.',
 });
 
 const template = (keys: string): LossHelp =>
@@ -34,7 +34,7 @@ const WORDS: Readonly<Record<LossName | `${LossPrefix}:`, LossHelp>> = {
   },
   purpose: {
     risk: 'The new key can do something that its old key refuses, such as decrypt, be exported, or sign any message.',
-    remedy: 'Choose a PKCS#11 device, which can withhold each use, or limit the callers in the policy of the service.',
+    remedy: 'Choose a PKCS#11 device, which can withhold each key usage, or limit the callers in the policy of the service.',
   },
   readable: {
     risk: 'An application that reads the value of the key fails, and nobody can make the copy readable later.',

@@ -61,11 +61,11 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     page: NAMES,
   },
   'lost-use': {
-    text: 'If the new key is disabled, enable it. If it lacks a use that nobody needs, name that use in the input `allow_lost`.',
+    text: 'If the new key is disabled, enable it. If it lacks a key usage that nobody needs, add that usage to the input `allow_lost`.',
     page: `${CHECK}#lost-key-usage`,
   },
   'no-use': {
-    text: 'The old key may have been disabled before it was copied. Enable the uses of the copy with the tool of its device.',
+    text: 'The old key may have been disabled before it was copied. Enable the key usage of the copy with the tool of its device.',
     page: `${CHECK}#lost-key-usage`,
   },
   'lost-public-key': {
@@ -93,7 +93,7 @@ export const FINDING_HELP: Readonly<Record<Finding, FindingHelp>> = {
     page: 'docs/reference/mechanisms.md#objects-besides-keys',
   },
   'not-comparable': {
-    text: 'The new device has a key with the same name, but keyferry has no way to test whether it is the same key. The reason in the check says which key must get a use.',
+    text: 'The new device has a key with the same name, but keyferry has no way to test whether it is the same key. The reason in the check says which key must get a key usage.',
     page: 'docs/reference/gate.md#ec-keys-that-give-no-proof',
   },
   simulated: {
