@@ -1,4 +1,4 @@
-/** Writes the file of `survey --out`. People turn its workbook or CSV into their list of keys, which must never be overwritten. */
+/** Writes the file of `survey --out`. People turn it into their list of keys, which must never be overwritten. */
 import { existsSync, realpathSync } from 'node:fs';
 import { compareSurveyCsv, SURVEY_CSV_START, surveyCsv } from '../operations/migration/survey/survey-csv.ts';
 import { CYCLONEDX_START } from '../operations/migration/survey/survey-cyclonedx.ts';

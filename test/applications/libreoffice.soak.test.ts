@@ -1,4 +1,4 @@
-/** LibreOffice opens and saves the lists that `survey` writes. In CI, cli/questionnaire reads them as they were written. */
+/** LibreOffice opens and saves the lists of `survey`. In CI, cli/questionnaire reads them as they were written. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

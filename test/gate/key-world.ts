@@ -129,9 +129,9 @@ function bind(name: string, { adapter, conventions, keys, certificates, paddings
     preview: async () => [[]],
     ...more,
   };
-  const capabilities = { fingerprints: ['mac', 'public-key'], unwrap: [] };
+  const capabilities = { fingerprints: ['mac', 'public-key'], wrap: ['rsa-oaep-sha256'], unwrap: [] };
   const description = { name, adapter, serial: name, trust: 'hardware', salt: SALT, capabilities };
-  const settings = { name, adapter, conventions, driver: 'memory', values: {} };
+  const settings = { name, adapter, provides: ['key-source'], conventions, driver: 'memory', values: {} };
   return { role: name, settings, description, device } as unknown as BoundDevice;
 }
 

@@ -1,4 +1,4 @@
-/** Collects the facts about key material that auditors ask for: plaintext, and new keys that can be exported or read. */
+/** Collects the facts that auditors ask for: plaintext, and new keys that can be exported or read. */
 
 import { recordedConventions } from '../../device/migration-abilities.ts';
 import { isReadable } from '../../primitives/keys/key-record.ts';

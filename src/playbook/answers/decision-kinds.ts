@@ -5,7 +5,7 @@
 
 import { KMS_USAGES, readKmsUsage } from '../../device/services/kms-usage.ts';
 import { LOSS_NAMES, LOSSES_PATTERN, lossesIn } from '../../primitives/keys/allowed-losses.ts';
-import { readHash } from '../../primitives/keys/hmac-hash.ts';
+import { KMS_HASHES, readHash } from '../../primitives/keys/hmac-hash.ts';
 import { FIXED_ANSWERS, type StatementKind, whyNoStatement } from './statement.ts';
 
 export const DISPOSITIONS = ['move', 'replace', 'leave', 'destroy'] as const;
@@ -14,6 +14,8 @@ interface Kind {
   readonly description: string;
   /** Returns the value in the spelling in which it is compared, or undefined if the text is no such value. */
   readonly read: (text: string) => string | undefined;
+  /** The values that a new key can have, if `read` accepts more. */
+  readonly choices?: readonly string[];
   /** Says what is wrong with a text that is no value. A statement has none: its question just stays open. */
   readonly mistake?: (text: string) => Mistake;
   /** The input of the playbooks that the decision sets for its keys. */
@@ -73,6 +75,7 @@ const KINDS = {
   'hmac-hash': {
     description: 'the hash that the applications use with these HMAC keys, such as sha256',
     read: readHash,
+    choices: KMS_HASHES,
     mistake: (text) => ({ problem: `keyferry knows no hash ${text}`, hint: 'write a name such as sha256' }),
   },
   'kms-usage': {

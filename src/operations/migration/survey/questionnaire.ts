@@ -1,8 +1,9 @@
 /** Turns a survey into the workbook in which the owners of the applications answer. It then is the list of keys. */
-import { DISPOSITIONS } from '../../../playbook/answers/decision-kinds.ts';
+import { DECISION_KINDS, DISPOSITIONS } from '../../../playbook/answers/decision-kinds.ts';
 import { keyKind } from '../../../primitives/keys/key-record.ts';
 import { guardedIfAmbiguous } from '../../../primitives/storage/guarded-text.ts';
 import type { Form, FormCell, FormColumn } from '../../../primitives/storage/workbook/write-form.ts';
+import { USAGE_COLUMN } from '../../../records/plans/key-list.ts';
 import { countsAsKey } from '../../status/key-total.ts';
 import { columnsToFill, type ListColumn, type Questions, questionsIn } from './questions.ts';
 import type { SurveyRoute } from './routes.ts';
@@ -13,7 +14,9 @@ import type { DeviceSurvey } from './survey-device.ts';
 const GIVEN_UP = { column: 'disposition', values: ['leave', 'destroy'] };
 
 /** The workbook has its columns in this order. */
-const QUESTIONS: Readonly<Record<ListColumn, Omit<FormColumn, 'title'> & { readonly answers?: readonly string[] }>> = {
+const QUESTIONS: Readonly<
+  Record<ListColumn, Omit<FormColumn, 'title'> & { readonly answers?: readonly string[] | undefined }>
+> = {
   owner: { width: 14, question: 'Which team owns it?' },
   wave: { width: 12, question: 'In which wave shall it go? For example: pilot, 1, 2' },
   elsewhere: {
@@ -41,8 +44,12 @@ const QUESTIONS: Readonly<Record<ListColumn, Omit<FormColumn, 'title'> & { reado
     answers: ['true', 'false'],
   },
   subject: { width: 22, question: 'Which subject shall the request for its certificate have? For example: CN=orders' },
-  'hmac-hash': { width: 20, question: 'With which hash do your applications use it?\nThis can never be changed.' },
-  'kms-usage': { width: 22, question: 'Which one key usage shall it have in AWS KMS?\nThis can never be changed.' },
+  'hmac-hash': {
+    width: 20,
+    question: 'With which hash do your applications use it?\nThis can never be changed.',
+    answers: DECISION_KINDS['hmac-hash'].choices,
+  },
+  [USAGE_COLUMN]: { width: 22, question: 'Which one key usage shall the new key have?\nThis can never be changed.' },
   'allow-lost': {
     width: 26,
     question:

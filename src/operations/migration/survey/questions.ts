@@ -4,9 +4,10 @@ import { canRetireKeys, readsOnlyOwnFormat } from '../../../device/migration-abi
 import { isSigner, needsTrustStatement } from '../../../gate/certificates/trust-rule.ts';
 import type { DecisionKind } from '../../../playbook/answers/decision-kinds.ts';
 import { readsData } from '../../../primitives/keys/data-readers.ts';
-import { isHashGuessed, KMS_HASHES } from '../../../primitives/keys/hmac-hash.ts';
+import { isHashGuessed } from '../../../primitives/keys/hmac-hash.ts';
 import { neededUses } from '../../../primitives/keys/idle-uses.ts';
 import { isReadable, type KeyRecord, locatorName, type Usage, usesIn } from '../../../primitives/keys/key-record.ts';
+import { USAGE_COLUMN } from '../../../records/plans/key-list.ts';
 import { countsAsKey } from '../../status/key-total.ts';
 import { isReplaced, type SurveyedKey } from './survey.ts';
 import { type DeviceSurvey, workingKeysOf } from './survey-device.ts';
@@ -19,7 +20,7 @@ const FURTHER_COLUMNS = [
   'trust-statement',
   'unused',
   'hmac-hash',
-  'kms-usage',
+  USAGE_COLUMN,
   'allow-lost',
   'extractable',
   'subject',
@@ -87,8 +88,8 @@ export function questionsIn(survey: DeviceSurvey): (key: SurveyedKey) => Questio
       elsewhere: readsData(record, uses) && { isNeeded: isNew || asksAboutAllData },
       'trust-statement': signs && { isNeeded: trusted.has(record) },
       unused: working.has(record) && NEEDED,
-      'hmac-hash': lacksHash && { isNeeded: true, answers: KMS_HASHES },
-      'kms-usage': usages.length > 1 && { isNeeded: true, answers: usages },
+      'hmac-hash': lacksHash && NEEDED,
+      [USAGE_COLUMN]: usages.length > 1 && { isNeeded: true, answers: usages },
       'allow-lost': lost.length > 0 && { isNeeded: true, answers: lost },
       extractable: isMoving && isToToken && isReadable(record.attributes) && NEEDED,
       subject: isNew && signs && !survey.certificates.has(locatorName(record.locator)) && NEEDED,

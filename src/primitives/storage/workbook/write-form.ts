@@ -1,6 +1,5 @@
-/** Writes a workbook with one sheet that people fill in. Every cell is text, so no spreadsheet changes a name or an id. */
+/** Writes a workbook that people fill in. Every cell is text, so no spreadsheet changes a name or an id. */
 import { createExcelFile, Util, Workbook, Worksheet, type XMLDOM, type XMLNode } from 'excel-builder-vanilla';
-import { addTo } from '../../lists-by-key.ts';
 import { cellAddress } from '../table.ts';
 
 export interface FormColumn {
@@ -22,8 +21,8 @@ export interface Form {
   readonly rows: readonly (readonly FormCell[])[];
 }
 
-/** The library keeps the whole sheet in memory. */
-export const MAX_FORM_ROWS = 10_000;
+/** The library keeps the whole sheet in memory, and needs about 35 KB for a row. */
+export const MAX_FORM_ROWS = 5000;
 
 const FIRST_ROW = 3;
 /** ECMA-376 part 1, §18.8.30. */
@@ -48,18 +47,19 @@ function element(doc: XMLDOM, name: string, attributes: object, children: readon
 
 /** A list only suggests, because people may also write a sentence with their name. */
 function dropDownLists(doc: XMLDOM, { columns, rows }: Form): readonly XMLNode[] {
-  const ranges = new Map<string, string[]>();
+  const ranges = new Map<string, string>();
   for (const column of columns.keys()) {
     const lists = rows.map(({ [column]: cell }) => (typeof cell === 'string' ? undefined : cell?.answers?.join()));
     const address = (row: number): string => cellAddress({ line: FIRST_ROW + row, column: column + 1 });
     let first = 0;
     for (const [row, list] of lists.entries()) {
       if (list !== lists[row - 1]) first = row;
-      if (list !== undefined && list !== lists[row + 1]) addTo(ranges, list, `${address(first)}:${address(row)}`);
+      if (list === undefined || list === lists[row + 1]) continue;
+      ranges.set(list, `${ranges.get(list) ?? ''} ${address(first)}:${address(row)}`);
     }
   }
   const lists = [...ranges].map(([list, cells]) =>
-    element(doc, 'dataValidation', { type: 'list', allowBlank: 1, sqref: cells.join(' ') }, [
+    element(doc, 'dataValidation', { type: 'list', allowBlank: 1, sqref: cells.trim() }, [
       element(doc, 'formula1', {}, [`"${list}"`]),
     ]),
   );
