@@ -73,16 +73,8 @@ const WAVE = [
   '--wave <NAME>',
   'work only on the keys that have this name in the column "wave" of the list of keys',
 ] as const;
-const ALL_NOTES = [
-  '--verbose',
-  'show all notes about the plan and the throw-away keys; a terminal otherwise gets a short form',
-  false,
-] as const;
-const VERBOSE = [
-  '--verbose',
-  'show all steps and inputs of the plan; a terminal otherwise gets a short form',
-  false,
-] as const;
+const ALL_NOTES = ['--verbose', 'show all notes about the plan and the throw-away keys', false] as const;
+const VERBOSE = ['--verbose', 'show all steps and inputs of the plan', false] as const;
 const planFormat = (): Option =>
   new Option('--format <FORMAT>', 'write the plan only as an HTML page, to the file of --out or to stdout').choices([
     'html',
@@ -455,6 +447,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
       'Where does the whole migration stand? Shows where all objects of the old device are after all runs, what needs attention, and the next command. Reads only the state directory, so only check says whether the device can go.',
     )
     .option('--items', 'list all keys', false)
+    .option('--verbose', 'show the later tasks in full', false)
     .option(...SHOWN_OWNER)
     .option(...SHOWN_WAVE)
     .addOption(
@@ -536,7 +529,7 @@ export function addRecordCommands(program: Command, shell: Shell): void {
     .option('--items', 'list all objects', false)
     .option(...SHOWN_OWNER)
     .option(...SHOWN_WAVE)
-    .option('--verbose', 'show all reasons, notes and tasks; a terminal otherwise gets a short form', false)
+    .option('--verbose', 'show all reasons, notes and tasks', false)
     .option('--explain <NAME>', 'also show each need of the object with this label or id, with its proof or its remedy')
     .option(
       '--without-computer <NAME>',

@@ -107,9 +107,10 @@ class Draft {
     const sections = (['inputs', 'decisions'] as const).filter((name) => inSection(name).length > 0);
     const missing = sections.filter((name) => this.#field(name) === undefined);
     for (const name of sections) if (!missing.includes(name)) this.#extend(name, inSection(name));
+    const isOffered = (line: string): boolean => line.startsWith('#') && present.has(line);
     const fields = [
       ...inSection(undefined).map((addition) => lineOf(addition, '')),
-      ...missing.flatMap((name) => [`${name}:`, ...linesOfSection(inSection(name), '  ')]),
+      ...missing.flatMap((name) => newSection(name, inSection(name)).filter((line) => !isOffered(line))),
     ];
     const indent = this.#indentOf(rootOf(this.lines)?.items[0]?.key);
     this.lines.splice(this.#end ?? this.#endOfDocument(), 0, ...fields.map((line) => indent + line));
@@ -208,6 +209,15 @@ function lineOf({ name, value, isChoice, comment }: Addition, indent: string): s
 }
 
 const commentOf = (text: string | undefined): string => (text === undefined ? '' : `   # ${text}`);
+
+/** Inputs that are only choices take one line, so that the file gets no empty section if nobody chooses them. */
+function newSection(section: string, additions: readonly Addition[]): readonly string[] {
+  if (section !== 'inputs' || !additions.every(({ isChoice }) => isChoice))
+    return [`${section}:`, ...linesOfSection(additions, '  ')];
+  const value = `{ ${additions.map(({ name, value: each }) => `${name}: ${each}`).join(', ')} }`;
+  const comment = additions.flatMap((addition) => addition.comment ?? []).join('; ');
+  return [lineOf({ name: section, value, isChoice: true, ...(comment && { comment }) }, '')];
+}
 
 /** The names of the keys wrap at this width. */
 const NAMES_WIDTH = 70;

@@ -187,7 +187,7 @@ describe('on a YubiHSM', () => {
       );
     fixture.describe('leave: leave.csv');
     leave('X.509');
-    expect(await screenOf(fixture, 'migrate', '--yes')).toContain('leave.csv leaves 1 key behind: release (ec-256).');
+    expect(await screenOf(fixture, 'migrate', '--yes')).toContain('leave 1 key release left behind by leave.csv');
     expect(await fixture.labels('target')).toEqual([]);
 
     leave('other');

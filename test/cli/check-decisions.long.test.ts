@@ -165,6 +165,9 @@ describe('the seals of guessable secrets', () => {
 {"row":"iZRXWplYtW5u4zQ6","object":"cOzgt4CVAnMZQ5rw","method":"content","tag":"b042"}
 `;
 
+  /** The digests of the stored rows cover this text. */
+  const STORED_BY = 'Anna Berg';
+
   async function withStoredSeals() {
     const fixture = new MigrationFixture(`  source: { adapter: keystore, driver: file, path: keys.jwk }\n${TARGET}`);
     const store = (byte: number, pin: string): void => {
@@ -172,10 +175,7 @@ describe('the seals of guessable secrets', () => {
       fixture.write('keys.jwk', JSON.stringify({ keys: [key], pin }));
     };
     const decide = (pinReason: string): void =>
-      fixture.write(
-        'leave.csv',
-        `label,by,reason\nmac,Security office,only for tests\npin,Security office,${pinReason}\n`,
-      );
+      fixture.write('leave.csv', `label,by,reason\nmac,${STORED_BY},only for tests\npin,${STORED_BY},${pinReason}\n`);
     store(1, '1234');
     decide('only for tests');
     const home = join(fixture.dir, '.keyferry');

@@ -30,12 +30,8 @@ describe('--leave', () => {
     const fixture = await halfMoved();
     expect(await check(fixture, ...BOTH)).toEqual([5, { a: 'same', b: 'only-here' }]);
     fixture.write('leave.csv', 'label,by,reason\nb,Payments team,only a test key\nc,Payments team,a typo\n');
-    const { code, stdout, stderr } = await fixture.keyferry('check', ...LEAVING);
-    expect([code, stdout, stderr]).toEqual([
-      0,
-      expect.stringContaining('source can go'),
-      expect.stringContaining('leave.csv:3 (c)'),
-    ]);
+    const { code, stdout } = await fixture.keyferry('check', ...LEAVING);
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/source can go.*leave.csv:3 \(c\)/s)]);
     expect(await check(fixture, ...BOTH)).toEqual([0, { a: 'same', b: 'left' }]);
     await changeKey(fixture, 'source', 'b', 'delete-key');
     await generateKey(fixture, 'source', 'b');

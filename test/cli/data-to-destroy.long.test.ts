@@ -34,7 +34,7 @@ const signed = preparedOnce(async () => {
   await add(fixture, 'notes', 'some notes');
   fixture.describe(decisions('destroy', ''));
   const { stdout, stderr } = await fixture.keyferry('migrate', '--yes');
-  expect((stdout + stderr).replaceAll(/\s+/g, ' ')).toContain('1 data object will get no copy, and will be destroyed');
+  expect((stdout + stderr).replaceAll(/\s+/g, ' ')).toContain('1 data object password no copy, and destroyed by retire');
   await fixture.retire(4, 2);
   fixture.describe(decisions('destroy'));
   await fixture.keyferry('retire', '--step', '2', '--yes');
@@ -84,8 +84,8 @@ test('the first plan says that an opaque object stays, and nobody is asked about
   fixture.describe(`decisions: [{ keys: [notes], disposition: destroy, ${DECIDED} }]`);
   const { stdout, stderr } = await fixture.keyferry('migrate', '--yes');
   const screen = (stdout + stderr).replaceAll(/\s+/g, ' ');
-  expect(screen).toContain('1 object will get no copy, but retire destroys only');
-  expect(screen).not.toMatch(/will be destroyed|elsewhere/);
+  expect(screen).toContain('1 object notes no copy, but retire destroys only');
+  expect(screen).not.toMatch(/destroyed by retire|elsewhere/);
 });
 
 // CI has kills of step 3 in recovery/crashes.

@@ -54,7 +54,7 @@ describe('the demo in a pipe', () => {
 
   test('fits on one screen, and names its playbooks and the page of the evidence', () => {
     expectOneScreen(demo);
-    expect(demo.stdout).toMatch(/23 keys will move +playbook to-hsm\n/);
+    expect(demo.stdout).toMatch(/move +23 keys .*playbook to-hsm/);
     expect(demo.stdout).toContain('keyferry-demo/evidence/report.html');
   });
 

@@ -191,7 +191,7 @@ test('retire takes the copies only with consent if from and to are swapped', asy
   await fixture.retire(0, 1, '-i', 'allow_lost=copy');
   await fixture.json(0, 'rollback', (await fixture.json<{ run: string }>(0, 'status')).run, '--yes');
   fixture.describe('');
-  expect(await step('--dry-run')).toMatch(/2 keys will stop/);
+  expect(await step('--dry-run')).toMatch(/restrict +2 keys/);
 });
 
 soakTest('migrate says how to finish a run whose device was renamed', async () => {

@@ -25,7 +25,7 @@ test('a key whose successor needs an input is blocked with the reason, and repla
 test('a key that no stage can serve has a line in the plan, unless it is left behind', async () => {
   const fixture = await withKey('encrypt: false, decrypt: false, derive: true');
   const { stdout, code } = await fixture.keyferry('migrate', '--dry-run');
-  expect([code, stdout]).toEqual([0, expect.stringContaining('Stays on source: 1 key (fixed): not extractable; keys')]);
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/no route +1 key +fixed +not extractable; keys/)]);
   expect((await fixture.migrate(0, '--dry-run')).withoutStage).toMatchObject([{ count: 1, examples: ['fixed'] }]);
   fixture.write('leave.csv', 'label,by,reason\nfixed,Security office,nothing derives from it\n');
   fixture.describe('leave: leave.csv');

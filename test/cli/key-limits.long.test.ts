@@ -67,7 +67,7 @@ test('a token without a list of mechanisms needs consent only for raw RSA', asyn
   fixture.describe(`inputs: { ${INPUTS} }`);
   const { stdout } = await fixture.keyferry('migrate', '--yes');
   expect(stdout).toContain('allow-lost: "allowed-mechanisms"');
-  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('(cbc) can do more: encrypt-ecb, decrypt-ecb false -> true');
+  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('can do more 1 key cbc encrypt-ecb, decrypt-ecb false -> true');
   expect(await fixture.labels('target')).toEqual(['cbc']);
   fixture.describe(`inputs: { ${INPUTS}, allow_lost: allowed-mechanisms }`);
   expect((await fixture.migrate(0)).check?.canGo).toBe(true);
@@ -78,6 +78,6 @@ test('the plan shows a further padding in AWS KMS, and asks nothing', async () =
   await putRsa(fixture, 1, 'signer', ['sign-pss', EXPORTABLE]);
   fixture.describe('');
   const { code, stdout } = await fixture.keyferry('migrate', '--dry-run');
-  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('(signer) can do more: sign-pkcs false -> true');
+  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('can do more 1 key signer sign-pkcs false -> true');
   expect([code, stdout.includes('allow-lost')]).toEqual([0, false]);
 });

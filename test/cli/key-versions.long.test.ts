@@ -66,7 +66,7 @@ describe('into an HSM', () => {
     expect(result.waitingFor[0]?.text).toContain(`2 versions that only "source" has (${others})`);
     const check = await fixture.keyferry('check');
     expect(check.code).toBe(5);
-    for (const label of others.split(', ')) expect(check.stdout).toMatch(new RegExp(`^${label} `, 'm'));
+    expect(check.stdout).toMatch(new RegExp(`needed +2 objects +${others} `));
   });
 
   test('a saved plan moves its versions of a key that was rotated since, and names the new one', async () => {

@@ -168,7 +168,7 @@ test.each(everyNth(2, [true, false]))(
     const [, KeyId, TagKey] =
       /--key-id (\S+) --tags TagKey=([^,]+)/.exec(await screenOf(fixture, 'migrate', '--yes')) ?? [];
     await kms.call('TagResource', { KeyId, Tags: [{ TagKey, TagValue: 'yes' }] });
-    expect(await screenOf(fixture, 'migrate', '--yes')).toContain('Blocked');
+    expect(await screenOf(fixture, 'migrate', '--yes')).toContain('blocked 1 key');
     await kms.call('DeleteAlias', { AliasName: 'alias/keyferry/agree' });
     rmSync(join(fixture.dir, 'requests/agree.pub.pem'), { force: true });
     // The statement about trust was for the first successor.

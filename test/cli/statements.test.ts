@@ -59,5 +59,5 @@ each:
   const refused = await cli('plan', 'own.yaml', '-i', 'prefix=payments-', '-i', 'why=<reason>');
   expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('"why" is no statement')]);
   const planned = await cli('plan', 'own.yaml', '-i', 'prefix=TODO-', '-i', 'why=they are test keys');
-  expect(planned.stdout).toContain('why: they are test keys');
+  expect(planned.stdout).toContain('why="they are test keys"');
 });

@@ -18,7 +18,7 @@ test('no report counts the key without a copy, and the rollback is complete', as
 
 test('migrate names the condition, and moves the key with the shipped playbook', async () => {
   const sample = await openSample(SAMPLE);
-  expect((await sample.run('migrate', '--yes')).stdout).toMatch(/Skipped: 1 key \(app-0002\).*key.label != "app-0002"/);
+  expect((await sample.run('migrate', '--yes')).stdout).toMatch(/skipped +1 key +app-0002 .*key.label != "app-0002"/);
   const file = join(sample.dir, 'migration.yaml');
   writeFileSync(file, readFileSync(file, 'utf8').replace(/^playbooks:.*/m, ''));
   await sample.expect(/source can go/, 'migrate', '--yes');

@@ -13,7 +13,7 @@ import type { CommonOptions, Shell } from '../shell.ts';
 import { agrees, canAsk, confirm } from '../terminal/prompt.ts';
 import { createScreen } from '../terminal/screen.ts';
 import { followingStage, requireNoSignal } from '../views/follow-run.ts';
-import { type MigrationViewOptions, showMigrationPlan, showMigrationResult } from '../views/migration-view.ts';
+import { MigrationView, type MigrationViewOptions } from '../views/migration-view.ts';
 import { showNext, showRoundAndNext } from '../views/next-view.ts';
 
 export type Options = CommonOptions & MigrationViewOptions & { readonly yes: boolean };
@@ -25,7 +25,7 @@ export async function attended(
   work: (callbacks: MigrationCallbacks) => Promise<MigrationResult>,
 ): Promise<MigrationResult> {
   const screen = createScreen(shell.io);
-  let shownPlan: MigrationDocument | undefined;
+  const view = new MigrationView(screen, options);
   const result = await work({
     async follow(begin) {
       const run = await followingStage(shell, options)(begin);
@@ -33,8 +33,7 @@ export async function attended(
       return run;
     },
     async confirm(plan) {
-      if (!options.json) await showMigrationPlan(screen, plan, options);
-      shownPlan = plan;
+      if (!options.json) await view.showPlan(plan);
       if (!options.yes) await confirm(shell.io, question(plan));
     },
     takeSignatures: async (toSign) => (await import('./take-signatures.ts')).takeFromRound(shell, toSign, options),
@@ -50,10 +49,10 @@ export async function attended(
     return result;
   }
   if ('dryRun' in options && options.dryRun === true) {
-    await showMigrationPlan(screen, document, options);
+    await view.showPlan(document);
     await showNext(screen, result.standing);
   } else {
-    await showMigrationResult(screen, document, shownPlan, options);
+    await view.showResult(document);
     await showRoundAndNext(screen, result.standing, options);
   }
   return result;

@@ -15,7 +15,7 @@ import { escapeControls } from '../terminal/display-width.ts';
 import { createScreen, type Screen } from '../terminal/screen.ts';
 import { followingStage } from '../views/follow-run.ts';
 import { LABEL, REASON_COLUMN, showTable } from '../views/item-table.ts';
-import { showMigrationPlan } from '../views/migration-view.ts';
+import { MigrationView } from '../views/migration-view.ts';
 import { showNext, showRoundAndNext } from '../views/next-view.ts';
 import type { PlanOptions } from './plan-options.ts';
 
@@ -70,7 +70,7 @@ async function show(
     const items = options.items ? objectLines(plan) : undefined;
     await screen.json({ ...withCarried(document, options.carried), items });
   } else {
-    await showMigrationPlan(screen, document, { ...options, cutOver: false, asks: plan.head.asks });
+    await new MigrationView(screen, { ...options, cutOver: false, asks: plan.head.asks }).showPlan(document);
     if (options.items) await showObjects(screen, plan);
   }
   if (options.html !== undefined) await showPage(screen, migrationPlanPage(plan), options.html);

@@ -11,6 +11,7 @@ import { showOverview } from '../views/overview-view.ts';
 
 interface OverviewOptions extends FilterOptions {
   readonly items: boolean;
+  readonly verbose: boolean;
   readonly format?: 'html';
   readonly out?: string;
 }

@@ -7,13 +7,15 @@ import { quantity } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
 import type { Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
-import { retiredAmount } from '../views/migration-view.ts';
+import { retiredAmount } from '../views/migration-groups.ts';
 import { attended, type Options } from './migrate.ts';
 
 function questionOf({ stages: [plan], from }: MigrationDocument): string {
   if (plan === undefined) return '';
   const { stage, workingKeys = 0, summary } = plan;
-  const keys = `${retiredAmount(plan)} on ${from}`;
+  const [changed, noun] = retiredAmount(plan);
+  const publics = noun === 'key' && plan.publicKeys > 0 ? ` and ${quantity(plan.publicKeys, 'public key')}` : '';
+  const keys = `${quantity(changed || summary.duplicate, noun)}${publics} on ${from}`;
   if (stage === 'retire-1') return `Step 1: stop encrypting and signing with ${keys}?`;
   if (stage === 'retire-3') return `Step 3: destroy ${keys} for ever?`;
   if (workingKeys === 0) return `Step 2: disable ${keys}?`;

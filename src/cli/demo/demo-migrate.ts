@@ -15,8 +15,10 @@ import { INTERRUPTED, type Interruptible } from '../terminal/interrupts.ts';
 import { commandName } from '../terminal/printed-commands.ts';
 import { PlainProgress, progressDisplay } from '../terminal/progress-display.ts';
 import { createScreen } from '../terminal/screen.ts';
+import { groupLines } from '../views/components/groups.ts';
 import { withSignals } from '../views/follow-run.ts';
-import { showMigrationResult, stageWork } from '../views/migration-view.ts';
+import { workGroups } from '../views/migration-groups.ts';
+import { MigrationView } from '../views/migration-view.ts';
 import { resultText, showFinishedRun } from '../views/run-view.ts';
 import { type Demo, seenFrom } from './demo-folder.ts';
 
@@ -38,11 +40,9 @@ interface Command extends Partial<Pick<MigrateOptions, 'dryRun' | 'allowPlaintex
 export async function showDryRun(demo: Demo): Promise<MigrationDocument> {
   const { guide } = demo;
   const plan = await runMigrate(demo, { dryRun: true });
-  const stages = plan.stages.filter(({ isLater, summary }) => isLater || summary.move > 0);
-  const work = stages.map((stage) => `${stage.isLater ? 'then ' : ''}${stageWork(stage)}`);
-  const width = Math.max(...work.map((text) => text.length));
-  for (const [index, { playbook }] of stages.entries())
-    await guide.say(`${work[index]?.padEnd(width)}  ${guide.styles.dim(`playbook ${playbook}`)}`);
+  await guide.say(
+    ...groupLines(createScreen(demo.shell.io), workGroups(plan.stages, { verbose: true })).map((line) => line.slice(2)),
+  );
   for (const sentence of plan.cannotBeUndone ?? [])
     await guide.say(`${guide.styles.red('Cannot be undone:')} ${sentence}`);
   return plan;
@@ -79,7 +79,7 @@ async function runMigrate(demo: Demo, command: Command): Promise<MigrationDocume
 
 async function stopBlocked({ shell, options }: Demo, { document, exitCode }: MigrationResult): Promise<never> {
   if (options.json) throw new KeyferryError('plan-blocked', 'A plan of the demo is blocked, so the demo has stopped.');
-  await showMigrationResult(createScreen(shell.io, options.carried), document, undefined, {});
+  await new MigrationView(createScreen(shell.io, options.carried), {}).showResult(document);
   throw new DemoStop(exitCode);
 }
 

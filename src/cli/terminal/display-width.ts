@@ -78,12 +78,12 @@ const printedWidth = (text: string): number => displayWidth(text.replace(COLOUR,
  * officer types into cloudhsm-cli. A note that begins with `keyferry has` is a sentence about keyferry, and no command.
  */
 const COMMAND =
-  /(?<=: )(?:keyferry|openssl) (?!(?:ha[sd]|is|was|does|did|can|cannot|could|will|must) ).+$|^(?:keyferry console|login|quorum|user|key)(?: [\w-]+){0,2} --\w.*$/;
+  /(?<=: )(?:keyferry|openssl) (?!(?:ha[sd]|is|was|does|did|can|cannot|could|will|must) ).+?(?:\.(?= [A-Z])|$)|^(?:keyferry console|login|quorum|user|key)(?: [\w-]+){0,2} --\w.*$/;
 
 /** A line of YAML at the end of a sentence, as in `write this under inputs in migration.yaml: extractable: true`. */
 const SETTING = /(?<=^|: )[a-z_-]+: (?:true|false|"[^"]*"|\{[^{}]*\})$/;
 
-const TO_COPY = RegExp(`${COMMAND.source}|${SETTING.source}`);
+const TO_COPY = RegExp(`(${COMMAND.source}|${SETTING.source})`);
 
 /**
  * Breaks the text, which may have colours, at spaces into lines of at most `cells` cells. A longer word gets a line of
@@ -92,8 +92,9 @@ const TO_COPY = RegExp(`${COMMAND.source}|${SETTING.source}`);
 export function wrapLines(text: string, cells: number): string[] {
   const lines: string[] = [];
   let line = '';
-  const command = TO_COPY.exec(text)?.[0] ?? [];
-  for (const word of text.replace(TO_COPY, '').trimEnd().split(' ').concat(command)) {
+  // Every second part is a match.
+  const parts = text.split(TO_COPY).map((part, at) => (at === 0 ? part.trimEnd() : part.trim()));
+  for (const word of parts.flatMap((part, at) => (at % 2 === 1 ? part : part === '' ? [] : part.split(' ')))) {
     const longer = line === '' ? word : `${line} ${word}`;
     if (line !== '' && printedWidth(longer) > cells) {
       lines.push(line);

@@ -1,6 +1,6 @@
 /**
  * Shows the progress of a plan or a run on stderr. On a terminal of known width, one line is updated at most 10 times a
- * second. Otherwise a line is printed for each change of phase, and at most every 2 seconds in between. With --json
+ * second. Otherwise a line is printed when the work on the items begins, and one every few seconds. With --json
  * there is no progress, because stderr is reserved for the error.
  */
 
@@ -28,6 +28,8 @@ export interface Spinner {
 
 const REPAINT_MS = 100;
 const PLAIN_MS = 2_000;
+/** The other phases are usually short, and get a line only if they take long. */
+const MAIN_PHASES: readonly Progress['state'][] = ['moving', 'rolling-back', 'waiting'];
 /** The spinner's symbol, the space after it, and one free cell, because some terminals wrap a full line. */
 const SPINNER_CELLS = 3;
 
@@ -35,16 +37,17 @@ export class PlainProgress implements ProgressDisplay {
   readonly #write: (line: string) => void;
   readonly #now: () => number;
   #phase: Progress['state'] | null = null;
-  #shownAt = Number.NEGATIVE_INFINITY;
+  #shownAt: number;
   #last = '';
 
   constructor(write: (line: string) => void, now: () => number) {
     this.#write = write;
     this.#now = now;
+    this.#shownAt = now();
   }
 
   show(progress: Progress): void {
-    const isNewPhase = progress.state !== this.#phase;
+    const isNewPhase = progress.state !== this.#phase && MAIN_PHASES.includes(progress.state);
     if (!isNewPhase && this.#now() - this.#shownAt < PLAIN_MS) return;
     const line = progressLine(progress, null);
     if (line === this.#last) return;

@@ -1,25 +1,29 @@
 /** Shows the result of `keyferry check`. */
 
-import { groundsInWords, WHAT_A_STATEMENT_IS } from '../../gate/grounds.ts';
 import type { CheckResult } from '../../operations/migration/check/check-old-device.ts';
 import {
   adviceFor,
+  type CheckGroup,
   type CheckReport,
   type CheckRow,
   checkJson,
 } from '../../operations/migration/check/check-report.ts';
 import type { ExplainedObject } from '../../operations/report/documents.ts';
-import { count } from '../../primitives/encoding/quantities.ts';
+import { namesAndMore } from '../../primitives/encoding/wording.ts';
 import { FINDINGS, type Finding } from '../../records/ledger/findings.ts';
 import { decisionInWords } from '../../records/plans/decision.ts';
 import { escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
+import { type Group, groupLines } from './components/groups.ts';
+import { groupsByReason } from './components/reasons.ts';
+import { notesSection, paragraph, type Section, showSections } from './components/sections.ts';
+import { presentNotes, verdictSection } from './components/verdict.ts';
 import { LABEL, paintedCell, REASON_COLUMN, showTable } from './item-table.ts';
-import { isShort, type Verbosity } from './next-view.ts';
+import type { Verbosity } from './next-view.ts';
 
 interface ViewOptions extends Verbosity {
   readonly json: boolean;
-  /** True to list every object. Otherwise only those that still need the old device are listed. */
+  /** True to list every object. With `verbose`, those that still need the old device are listed. */
   readonly items: boolean;
   /** True if the open work of a migration follows, which has the ways on. */
   readonly isOfMigration: boolean;
@@ -27,7 +31,7 @@ interface ViewOptions extends Verbosity {
 
 type Checked = Pick<CheckResult, 'report' | 'unusedRows' | 'explained'>;
 
-/** The tasks of a migration explain these findings, so a terminal repeats them only for a few objects. */
+/** The tasks of a migration explain these findings, so the screen repeats them only for a few objects. */
 const IN_TASKS: readonly Finding[] = [
   'only-here',
   'open-data',
@@ -35,82 +39,81 @@ const IN_TASKS: readonly Finding[] = [
   'other-format',
   'service-need',
   'uncertified',
+  'unreleased',
+  'untried-data',
 ];
 const FEW = 2;
 
 export async function showCheck(screen: Screen, checked: Checked, options: ViewOptions): Promise<void> {
-  const { json, items, isOfMigration } = options;
+  const { json, items, verbose = false, isOfMigration } = options;
   const { report, unusedRows, explained } = checked;
   const rows = report.groups.flatMap((group) => (items || !group.mayGo ? group.rows : []));
-  if (json) return await screen.json({ ...checkJson(report), unusedRows, explained, items: rows });
-  if (isOfMigration && !items && isShort(screen, options) && rows.length > FEW) {
-    const notes = report.notes.filter((note) => !report.head.laterNotes?.includes(note));
-    const sentence = `${report.sentence} --verbose lists them.`;
-    const special = rows.filter(({ finding, blocked }) => blocked !== undefined || !IN_TASKS.includes(finding));
-    await showText(screen, { ...report, notes, sentence }, { rows: special, unusedRows, items });
-  } else {
-    await showText(screen, report, { rows, unusedRows, items });
-    await showAdvice(screen, report, isOfMigration);
-  }
+  const document = checkJson(report);
+  if (json) return await screen.json({ ...document, unusedRows, explained, items: rows });
+  const isListed = items || verbose;
+  const hasTasks = isOfMigration && rows.length > FEW;
+  const groups = report.groups.flatMap((group) => groupsOf(screen, group, { isListed, hasTasks }));
+  await showSections(screen, [
+    [...verdictSection(screen, document), ...limitsOf(screen, report)],
+    groupLines(screen, groups),
+  ]);
+  if (isListed) await showObjects(screen, rows);
+  const advice = hasTasks && !isListed ? [] : adviceOf(report, isOfMigration);
+  const notes = [...presentNotes(document, isListed || !hasTasks), ...unusedRowNotes(unusedRows, report)];
+  await showSections(screen, [notesSection(screen, notes), advice.flatMap((text) => paragraph(screen, text))], 'below');
   for (const object of explained ?? []) await showNeeds(screen, object);
 }
 
-interface Listed extends Pick<ViewOptions, 'items'>, Pick<Checked, 'unusedRows'> {
-  readonly rows: readonly CheckRow[];
+function limitsOf(screen: Screen, { filter, head: { simulated = [] } }: CheckReport): Section {
+  const are = simulated.length === 1 ? 'is' : 'are';
+  const limits = [
+    ...(filter === undefined ? [] : [filter.sentence]),
+    ...(simulated.length === 0
+      ? []
+      : [`${simulated.join(' and ')} ${are} simulated, so this says nothing about real devices.`]),
+  ];
+  return limits.flatMap((text) => paragraph(screen, text)).map(screen.styles.yellow);
 }
 
-/** Number of objects that are shown without `--items`. */
-const SHOWN = 20;
+const nameOf = ({ name, label }: CheckRow): string => name ?? label;
 
-async function showText(screen: Screen, report: CheckReport, listed: Listed): Promise<void> {
-  const { styles } = screen;
-  const { head, canGo, sentence, groups, problems } = report;
-  const { rows, unusedRows, items } = listed;
-  await screen.result((canGo ? styles.green : styles.red)(escapeControls(sentence)));
-  if (report.filter !== undefined) await screen.result(styles.yellow(escapeControls(report.filter.sentence)));
-  for (const line of canGo ? groundsInWords(head.grounds) : []) await screen.result(escapeControls(line));
-  if (canGo && head.grounds?.statements) await screen.result(WHAT_A_STATEMENT_IS);
-  const { simulated = [] } = head;
-  if (simulated.length > 0)
-    await screen.result(
-      styles.yellow(
-        `${escapeControls(simulated.join(' and '))} ${simulated.length === 1 ? 'is' : 'are'} simulated, so this says nothing about real devices.`,
-      ),
-    );
-  const lines = groups.map(
-    ({ words, mayGo, rows: { length } }) =>
-      `${count(length).padStart(9)}  ${(mayGo ? styles.green : styles.red)(escapeControls(words))}`,
+/** An open finding gets a row for each reason, unless a task or the list of objects has the reasons. */
+function groupsOf(
+  { styles }: Screen,
+  { words, mayGo, rows }: CheckGroup,
+  { isListed, hasTasks }: { readonly isListed: boolean; readonly hasTasks: boolean },
+): readonly Group[] {
+  const heading = { title: mayGo ? 'cleared' : 'needed', paint: mayGo ? styles.green : styles.red, noun: 'object' };
+  const hasReason = ({ finding, blocked }: CheckRow): boolean =>
+    !mayGo && !isListed && (!hasTasks || blocked !== undefined || !IN_TASKS.includes(finding));
+  return groupsByReason(heading, rows, (row) => [nameOf(row), hasReason(row) ? `${words}: ${row.reason}` : words]).map(
+    (group) => (group.remark === words ? { ...group, minNames: 1 } : group),
   );
-  if (lines.length > 0) await resultLines(screen, ['', ...lines, '']);
-  const shown = items ? rows : rows.slice(0, SHOWN);
-  const cells = shown.map(({ label, name, id, kind, reason, decision }) => [
-    name ?? label,
-    id || '-',
-    kind,
-    decision === null ? reason : `left behind by ${decision.by}: ${decision.reason}`,
-  ]);
-  const columns = [LABEL, { title: 'ID', shrinkTo: 9, cut: 'middle' } as const, { title: 'TYPE' }, REASON_COLUMN];
-  await showTable(screen, columns, cells);
-  if (rows.length > shown.length)
-    await screen.result(styles.dim(`… and ${count(rows.length - shown.length)} more; --items shows all`));
-  for (const problem of problems) await screen.result(styles.red(escapeControls(problem)));
-  for (const note of report.notes) await screen.result(`${styles.yellow('Note:')} ${escapeControls(note)}`);
-  if (unusedRows.length > 0) {
-    const more = unusedRows.length > SHOWN ? `, and ${count(unusedRows.length - SHOWN)} more` : '';
-    await screen.note(
-      escapeControls(
-        `These rows name no object of ${head.device.name}: ${unusedRows.slice(0, SHOWN).join(', ')}${more}`,
-      ),
-    );
-  }
 }
 
-async function showAdvice(screen: Screen, { groups, lostUses }: CheckReport, isOfMigration: boolean): Promise<void> {
-  if (lostUses !== undefined && !isOfMigration) await screen.result(escapeControls(lostUses.text));
+async function showObjects(screen: Screen, rows: readonly CheckRow[]): Promise<void> {
+  if (rows.length === 0) return;
+  const cells = rows.map((row) => {
+    const { id, kind, reason, decision } = row;
+    const why = decision === null ? reason : `left behind by ${decision.by}: ${decision.reason}`;
+    return [nameOf(row), id || '-', kind, why];
+  });
+  const columns = [LABEL, { title: 'ID', shrinkTo: 9, cut: 'middle' } as const, { title: 'TYPE' }, REASON_COLUMN];
+  await screen.text('\n');
+  await showTable(screen, columns, cells);
+}
+
+const SHOWN_ROWS = 20;
+
+const unusedRowNotes = (rows: readonly string[], { head }: CheckReport): readonly string[] =>
+  rows.length === 0 ? [] : [`These rows name no object of ${head.device.name}: ${namesAndMore(rows, SHOWN_ROWS)}`];
+
+function adviceOf({ groups, lostUses }: CheckReport, isOfMigration: boolean): readonly string[] {
   const findings = groups.flatMap(({ name }) => (name === 'left-behind' ? [] : [name]));
   // Only `check` can begin the list of objects to leave behind, so it says that in a migration too.
   const mayStay = (finding: Finding): boolean => ['move', 'decision'].includes(FINDINGS[finding].task);
-  for (const advice of adviceFor(isOfMigration ? findings.filter(mayStay) : findings)) await screen.result(advice);
+  if (isOfMigration) return adviceFor(findings.filter(mayStay));
+  return [...(lostUses === undefined ? [] : [lostUses.text]), ...adviceFor(findings)];
 }
 
 async function showNeeds(screen: Screen, object: ExplainedObject): Promise<void> {

@@ -51,7 +51,7 @@ const followingUntil =
     const display = await progressDisplay(shell.io, options.json);
     const say = (text: string): void => display.say(text);
     // A command without the option `--verbose` shows every notice.
-    const isBrief = options.verbose === false && shell.io.stderr.columns() !== null;
+    const isBrief = options.verbose === false;
     const notice: RunObserver['notice'] = (text, kind) => {
       if (!isBrief || kind !== 'routine') say(escapeControls(text));
     };

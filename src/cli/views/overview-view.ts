@@ -17,10 +17,12 @@ import { escapeControls, folded } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import type { Paint } from '../terminal/table.ts';
+import { paragraph, type Section, showSections, titled } from './components/sections.ts';
+import { editLines, taskSection } from './components/tasks.ts';
 import { LABEL, paintedCell, showTable } from './item-table.ts';
-import { showNext, showOpenWork } from './next-view.ts';
+import { showNext, type Verbosity } from './next-view.ts';
 
-export interface OverviewOptions {
+export interface OverviewOptions extends Verbosity {
   readonly json: boolean;
   /** True to list every key. */
   readonly items: boolean;
@@ -46,29 +48,31 @@ async function showText(screen: Screen, overview: Overview, options: OverviewOpt
   const { styles, width } = screen;
   const { concerns, knowledge, next, runs, sentence, total, standing } = overview;
   if (overview.filter !== undefined) await screen.result(styles.yellow(escapeControls(overview.filter.sentence)));
-  await screen.result(`${styles.bold(escapeControls(sentence))} ${styles.dim(`(after ${quantity(runs, 'run')})`)}`);
+  await resultLines(screen, paragraph(screen, `${sentence} (after ${quantity(runs, 'run')})`).map(styles.bold));
   if (total > 0) {
     await resultLines(screen, [
       '',
       `  ${bar(overview, Math.min(WIDEST, (width ?? WIDEST + 4) - 4), styles)}`,
-      '',
       ...placeLines(overview, styles),
       '',
     ]);
   }
   if (options.items) await showItems(screen, overview);
-  await screen.result(styles.bold('What needs attention:'));
-  if (concerns.length === 0 && !standing?.tasks.some(needsPeople)) await screen.result('  Nothing.');
-  for (const concern of concerns)
-    if (concern.task === undefined) await showConcern(screen, concern, next, options.carried);
-  const work = standing?.tasks.some(({ kind }) => kind !== 'compare')
-    ? openWorkJson(standing.tasks, standing.migration)
-    : undefined;
-  if (work !== undefined) await showOpenWork(screen, work);
-  if (knowledge.length > 0 && work?.edit === undefined) await screen.text('\n');
+  const own = concerns.filter(({ task }) => task === undefined);
+  const hasTasks = standing?.tasks.some(({ kind }) => kind !== 'compare') === true;
+  const { openWork = [], edit } = standing && hasTasks ? openWorkJson(standing.tasks, standing.migration) : {};
+  const isCalm = concerns.length === 0 && !standing?.tasks.some(needsPeople);
+  await showSections(screen, [
+    isCalm ? ['Nothing needs attention.'] : [],
+    titled(
+      styles.bold('Needs attention'),
+      own.flatMap((concern) => concernLines(screen, concern, next, options.carried)),
+    ),
+    [...taskSection(screen, openWork, options.verbose), ...editLines(screen, edit)],
+  ]);
+  if (knowledge.length > 0 && edit === undefined) await screen.text('\n');
   for (const line of knowledge) await screen.result(styles.dim(escapeControls(line)));
   if (next === null) return;
-  await screen.text('\n');
   if (standing === undefined) await screen.next(escapeControls(next));
   else await showNext(screen, standing);
 }
@@ -84,22 +88,17 @@ function placeLines({ counts, places }: Overview, styles: Styles): readonly stri
   });
 }
 
-async function showConcern(
-  screen: Screen,
-  { text, keys, command }: Concern,
-  next: string | null,
-  carried: string,
-): Promise<void> {
+function concernLines(screen: Screen, { text, keys, command }: Concern, next: string | null, carried: string): Section {
   const { styles, width } = screen;
   const more = keys.length > SHOWN_LABELS ? `, and ${count(keys.length - SHOWN_LABELS)} more (--items)` : '';
   const labels = `    ${keys.slice(0, SHOWN_LABELS).map(escapeControls).join(', ')}${more}`;
-  await resultLines(screen, [
+  return [
     ...folded(`  ${styles.yellow('!')} ${escapeControls(text)}`, width),
     ...(keys.length === 0 ? [] : folded(styles.dim(labels), width)),
     ...(command === null || command === next
       ? []
       : [`    ${styles.cyan('keyferry')} ${escapeControls(withCarriedOptions(command, carried))}`]),
-  ]);
+  ];
 }
 
 async function showItems(screen: Screen, overview: Overview): Promise<void> {

@@ -1,19 +1,15 @@
-/**
- * Shows a plan: first the blocked keys, then the keys that will move, then how many others stay and why. The summary
- * comes last.
- */
+/** Shows the plan of one playbook: on one screen, or with all its steps, inputs and items. */
 
 import { serialText } from '../../device/serial-numbers.ts';
 import { planJson } from '../../operations/report/plan-json.ts';
-import { declaredInputs, finalSentences, notableDifferences, notableNotes } from '../../plan/forecast/highlights.ts';
+import { declaredInputs, finalSentences, notableNotes } from '../../plan/forecast/highlights.ts';
 import { asksForAll } from '../../plan/selection/missed-keys.ts';
 import { canaryName } from '../../playbook/canary-kinds.ts';
 import { count, duration, quantity } from '../../primitives/encoding/quantities.ts';
 import { capitalised } from '../../primitives/encoding/wording.ts';
 import { keyKind } from '../../primitives/keys/key-record.ts';
-import { groupBy } from '../../primitives/lists-by-key.ts';
 import { splitWarnings } from '../../records/plans/causes.ts';
-import { DIFF_TITLE, differenceSentences } from '../../records/plans/difference-sentences.ts';
+import { differencesAsJson } from '../../records/plans/difference-sentences.ts';
 import { CANARY, effectLines, effectsOfItem } from '../../records/plans/effects.ts';
 import { newNameInWords } from '../../records/plans/key-list.ts';
 import {
@@ -29,39 +25,35 @@ import {
 } from '../../records/plans/model.ts';
 import { obstacleSentences } from '../../records/plans/trial-sentences.ts';
 import { exposureOf, nothingToDo, nounOf, sourceFate, verbsOf } from '../../records/plans/work.ts';
-import { escapeControls } from '../terminal/display-width.ts';
+import { escapeControls, folded } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Styles } from '../terminal/styles.ts';
 import type { Cell, Column } from '../terminal/table.ts';
+import { diffSection } from './components/diff.ts';
+import { type Group, groupLines } from './components/groups.ts';
+import { groupsByReason } from './components/reasons.ts';
+import { bullets, cannotBeUndone, notesSection, type Section, showSections, titled } from './components/sections.ts';
 import { deviceKind } from './device-kind.ts';
 import { LABEL, labelOfItem, REASON_COLUMN, showTable } from './item-table.ts';
-import { showMissingApprovers } from './missing-approvers.ts';
+import { approverSection } from './missing-approvers.ts';
 
 export interface PlanViewOptions {
   readonly json: boolean;
-  /** If true, shows all items. If false, shows only the first blocked and moving items, and counts the others. */
+  /** If true, shows the whole plan, with all items. */
   readonly items: boolean;
-  /**
-   * If false, a terminal gets only what the answer depends on. Files and pipes get the whole plan, except
-   * the differences without an effect.
-   */
+  /** If true, shows the whole plan, with its first items. */
   readonly verbose?: boolean;
 }
 
 export async function printPlan(screen: Screen, plan: Plan, options: PlanViewOptions): Promise<void> {
   if (options.json) return await screen.json(planJson(plan));
-  const isShort = screen.width !== null && options.verbose !== true && !options.items;
-  if (isShort) await screen.result(shortPlan(plan, screen.styles).join('\n'));
-  else await showWholePlan(screen, plan, options);
-  await showMissingApprovers(screen, approverShortage(plan.head));
+  if (options.verbose || options.items) await showWholePlan(screen, plan, options);
+  else await showSections(screen, shortPlan(screen, plan));
+  await showSections(screen, [approverSection(screen, approverShortage(plan.head))], 'below');
 }
 
 /** Without `--items`, at most this many blocked and this many moving items are shown. */
 const SHOWN = 40;
-/** Without `--items`, at most this many reasons for not moving are shown. */
-const SHOWN_REASONS = 8;
-/** The short plan shows this many reasons for each kind of item. */
-const SHORT_REASONS = 4;
 
 /** The summary comes last, because the question whether to run the plan follows it. */
 async function showWholePlan(
@@ -77,10 +69,7 @@ async function showWholePlan(
   const missed = asksForAll(head) ? of('skip') : [];
   const others = missed.length > 0 ? of('duplicate') : of('skip', 'duplicate');
   await showLines(screen, [
-    `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
-    `Digest ${head.digest}`,
-    ...(head.playbookFile === undefined ? [] : [`Playbook ${escapeControls(playbookFileText(head.playbookFile))}`]),
-    ...firstLines(head, styles),
+    ...titleLines(head, styles, true),
     '',
     ...deviceLines(head.devices, styles),
     ...(head.devices.length === 0 ? [] : ['']),
@@ -95,9 +84,13 @@ async function showWholePlan(
       ...(at === length - 1 ? [''] : []),
     ]),
     ...section('Effects:', effectLines(head.effects), styles),
-    ...noteLines(head, styles),
-    ...section(DIFF_TITLE, verbose ? differenceSentences(head.differences) : notableDifferences(head), styles),
   ]);
+  await showSections(screen, [
+    diffSection(screen, differencesAsJson(head), verbose),
+    cannotBeUndone(screen, finalSentences(head)),
+    notesSection(screen, notesOf(head, head.warnings)),
+  ]);
+  await screen.text('\n');
   await showItems(screen, styles.red(`Blocked ${nouns}:`), of('block'), allItems);
   const verbs = verbsOf(head);
   const will = head.blocks.length > 0 ? 'would' : 'will';
@@ -105,14 +98,10 @@ async function showWholePlan(
   if (allItems) await resultLines(screen, itemEffectLines(head, of('move'), noun, styles));
   await showItems(screen, styles.red(`${heading} that will be missing:`), missed, allItems);
   if (allItems) await showItems(screen, `Not ${verbs.not}:`, others, allItems);
-  else await showLines(screen, reasonLines(others, `Not ${verbs.not}:`, styles));
+  else if (others.length > 0)
+    await resultLines(screen, [...groupLines(screen, byReason({ title: 'skip', noun }, others)), '']);
   await showLines(screen, closingLines(head, nouns, styles));
 }
-
-/** The decision that cannot be undone stands first, and then a choice of keys that nobody may have meant. */
-const firstLines = (head: PlanHead, styles: Styles): string[] => [
-  ...finalSentences(head).map((sentence) => `${styles.red('Cannot be undone:')} ${escapeControls(sentence)}`),
-];
 
 async function showLines(screen: Screen, lines: readonly string[]): Promise<void> {
   if (lines.length > 0) await screen.result(lines.join('\n'));
@@ -135,11 +124,41 @@ async function showItems(screen: Screen, title: string, items: readonly PlanItem
   await showLines(screen, ['']);
 }
 
-/**
- * The plan for one screen: the devices, the counts, the mechanisms, and everything that is lost, deleted or blocked.
- */
-function shortPlan(plan: Plan, styles: Styles): string[] {
-  const { head, items } = plan;
+const byReason = (heading: Pick<Group, 'title' | 'noun' | 'paint'>, items: readonly PlanItem[]): readonly Group[] => {
+  const rowsOf = (isDone: boolean): readonly Group[] =>
+    groupsByReason(
+      heading,
+      items.filter(({ action }) => (action === 'duplicate') === isDone),
+      (item) => [labelOfItem(item), item.reason ?? ''],
+      // The reason of each item that is done names its own copy.
+      isDone ? 1 : undefined,
+    );
+  return [...rowsOf(true), ...rowsOf(false)];
+};
+
+function itemGroups({ head, items }: Plan, noun: string, styles: Styles): readonly Group[] {
+  const having = (action: PlanItem['action']): readonly PlanItem[] => items.filter((item) => item.action === action);
+  const moving = having('move');
+  const renamed = moving.filter(({ source }) => source.kind === 'key' && source.newName).length;
+  const details = [
+    ...Object.keys(head.mechanisms ?? {}),
+    ...(renamed === 0 ? [] : [`${count(renamed)} renamed`]),
+  ];
+  const work = { title: verbsOf(head).ask.toLowerCase(), noun, count: moving.length, remark: details.join(', ') };
+  const skipped = asksForAll(head) ? { title: 'missing', paint: styles.red } : { title: 'skip' };
+  return [
+    { ...work, names: moving.slice(0, NAMED).map(labelOfItem) },
+    ...byReason({ title: 'skip', noun }, having('duplicate')),
+    ...byReason({ ...skipped, noun }, having('skip')),
+    ...byReason({ title: 'blocked', paint: styles.red, noun }, having('block')),
+  ].filter((group) => group.count > 0);
+}
+
+const NAMED = 3;
+
+/** The plan for one screen: the devices, the counts, and everything that is lost, deleted or blocked. */
+function shortPlan(screen: Screen, plan: Plan): readonly Section[] {
+  const [{ head, items }, { styles }] = [plan, screen];
   const noun = items[0]?.source.kind === 'file' ? 'file' : nounOf(head);
   const steps = [...head.prepare, ...head.each, ...(head.afterEach ?? []), ...head.finally];
   // Without items, the steps are all that the plan does.
@@ -147,50 +166,42 @@ function shortPlan(plan: Plan, styles: Styles): string[] {
     (step) => items.length === 0 || step.quorum !== undefined || (step.pointOfNoReturn && step.deletes !== 'temporary'),
   );
   const declared = declaredInputs(head);
-  const inputs = Object.entries(head.inputs).filter(
-    ([name, value]) => (name === 'prefix' && value !== '') || value !== declared[name]?.default,
-  );
-  const { will, not } = verbsOf(head);
-  const having = (action: PlanItem['action']): readonly PlanItem[] => items.filter((item) => item.action === action);
-  const renamed = having('move').filter(({ source }) => source.kind === 'key' && source.newName);
-  const counted = (title: string, chosen: readonly PlanItem[], textOf = (_item: PlanItem): string => ''): string[] => {
-    const sorted = [...groupBy(chosen, textOf)].sort(([, one], [, other]) => other.length - one.length);
-    const lines = sorted.slice(0, SHORT_REASONS).map(([text, all]) => {
-      const examples = `${all.slice(0, 2).map(labelOfItem).join(', ')}${all.length > 2 ? ', …' : ''}`;
-      return `${title} ${quantity(all.length, noun)} (${escapeControls(examples)})${text && `: ${escapeControls(text)}`}`;
-    });
-    return sorted.length > lines.length
-      ? [...lines, `${title} ${count(sorted.length - lines.length)} other cases, which --items lists`]
-      : lines;
-  };
+  const inputs = Object.entries(head.inputs)
+    .filter(([name, value]) => (name === 'prefix' && value !== '') || value !== declared[name]?.default)
+    .map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+  const notes = [
+    ...splitWarnings(head, 'public-halves')[1],
+    ...obstacleSentences(head.trials ?? []),
+    ...notableNotes(plan, noun).sentences,
+  ];
+  const effects = effectLines(head.effects?.filter(({ what }) => what !== CANARY));
+  const fitted = (lines: readonly string[]): Section =>
+    lines.flatMap((line) => folded(screen.withOptions(line), screen.width));
   return [
-    `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
-    `Digest ${head.digest}`,
-    ...firstLines(head, styles),
-    ...deviceLines(head.devices, styles),
-    ...(inputs.length === 0
-      ? []
-      : [`Inputs: ${escapeControls(inputs.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(', '))}`]),
-    ...stepLines('Steps to know about:', weighty, styles),
-    ...[...mechanismSentences({ ...head, trials: [] }), ...obstacleSentences(head.trials ?? [])].map(escapeControls),
-    ...noteLines({ ...head, warnings: splitWarnings(head, 'public-halves')[1] }, styles),
-    ...section(DIFF_TITLE, notableDifferences(head), styles),
-    ...counted(`Will ${will}:`, having('move')),
-    ...counted('  With a new name:', renamed),
-    ...notableNotes(plan, noun).sentences.map((sentence) => `  ${escapeControls(sentence)}`),
-    ...effectLines(head.effects?.filter(({ what }) => what !== CANARY)).map((line) => `  ${escapeControls(line)}`),
-    ...counted(`Not ${not}:`, having('duplicate'), generalReason),
-    ...counted(asksForAll(head) ? styles.red('Will be missing:') : `Not ${not}:`, having('skip'), generalReason),
-    ...counted(styles.red('Blocked:'), having('block'), ({ reason }) => reason ?? ''),
-    styles.dim('--verbose shows all steps, inputs and notes, and --items all keys.'),
-    ...closingLines(head, `${noun}s`, styles),
-  ].filter((line) => line !== '');
+    fitted([
+      ...titleLines(head, styles),
+      ...deviceLines(head.devices, styles),
+      ...(inputs.length === 0 ? [] : [escapeControls(`Inputs: ${inputs.join(', ')}`)]),
+    ]),
+    groupLines(screen, itemGroups(plan, noun, styles)),
+    fitted(stepLines('Steps to know about', weighty, styles)),
+    titled(styles.bold('Effects'), bullets(screen, effects)),
+    diffSection(screen, differencesAsJson(head)),
+    cannotBeUndone(screen, finalSentences(head)),
+    notesSection(screen, notesOf(head, notes)),
+    fitted([
+      styles.dim('--verbose shows all steps, inputs and notes, and --items all keys.'),
+      ...closingLines(head, `${noun}s`, styles),
+    ]),
+  ];
 }
 
-/** Matches outside the backticks in which a reason quotes a condition. */
-const END_OF_GENERAL = /(?: as |: )(?=[^`]*(?:`[^`]*`[^`]*)*$)/;
-
-const generalReason = ({ reason }: PlanItem): string => (reason ?? '').split(END_OF_GENERAL)[0] ?? '';
+/** The path matters only if the playbook is not the one that comes with keyferry. */
+const titleLines = (head: PlanHead, styles: Styles, hasPath = head.playbookFile?.isShipped === false): Section => [
+  `${styles.bold(`Plan: ${escapeControls(head.title)}`)} ${styles.dim(`(${escapeControls(head.playbook)})`)}`,
+  `Digest ${head.digest}`,
+  ...(hasPath && head.playbookFile ? [`Playbook ${escapeControls(playbookFileText(head.playbookFile))}`] : []),
+];
 
 const ID: Column = { title: 'ID', shrinkTo: 9, cut: 'middle' };
 
@@ -204,24 +215,6 @@ function itemRow(item: PlanItem, reasons: string): readonly Cell[] {
   if (source.kind === 'file') return [label, `${count(source.size)} bytes`, reasons];
   const { id, kcv } = source.record;
   return [labelOfItem(item), id === '' ? '-' : id, keyKind(source.record), kcv ?? '-', reasons];
-}
-
-/**
- * Counts the items for each reason. Names of single objects are left out of the reasons, so that equal reasons count
- * together.
- */
-function reasonLines(items: readonly PlanItem[], heading: string, styles: Styles): string[] {
-  if (items.length === 0) return [];
-  const counts = [...groupBy(items, generalReason)].map(([reason, { length }]) => [reason, length] as const);
-  const reasons = counts.sort(([, a], [, b]) => b - a);
-  const more = reasons.slice(SHOWN_REASONS).reduce((sum, [, many]) => sum + many, 0);
-  return [
-    styles.bold(heading),
-    ...reasons.slice(0, SHOWN_REASONS).map(([reason, many]) => `  ${count(many)} ${escapeControls(reason)}`),
-    ...(more === 0 ? [] : [`  ${count(more)} for other reasons`]),
-    styles.dim('  --items lists them'),
-    '',
-  ];
 }
 
 function deviceLines(devices: readonly PlanDevice[], styles: Styles): string[] {
@@ -271,14 +264,10 @@ function canaryTitle({ moreCanaries = [], canaryMechanisms }: PlanHead): string 
 const canaryLines = ({ canary }: PlanHead): readonly PlanStepLine[] =>
   canary === undefined || canary === null ? [] : [canary];
 
-function noteLines(head: PlanHead, styles: Styles): string[] {
-  const lines = head.warnings.map((warning) => `${styles.yellow('Note:')} ${escapeControls(warning)}`);
-  if (!head.fingerprinted)
-    lines.push(
-      `${styles.yellow('Note:')} this plan has no fingerprints, so it does not find keys that are already on the target.`,
-    );
-  return lines.length === 0 ? [] : [...lines, ''];
-}
+const NO_FINGERPRINTS = 'This plan has no fingerprints, so it does not find keys that are already on the target.';
+
+const notesOf = ({ fingerprinted }: PlanHead, notes: readonly string[]): readonly string[] =>
+  fingerprinted ? notes : [...notes, NO_FINGERPRINTS];
 
 function* itemEffectLines(head: PlanHead, items: readonly PlanItem[], noun: string, styles: Styles): Iterable<string> {
   if (head.effects?.some(({ isOfItems }) => isOfItems) !== true) return;
@@ -306,9 +295,9 @@ function closingLines(head: PlanHead, nouns: string, styles: Styles): string[] {
       `${styles.red('Blocked:')} run refuses this plan until every problem is solved. With --skip-blocked, it goes on with the other ${nouns}.`,
     );
   if (total === 0) return [...lines, styles.bold(`There are ${nothingToDo(head)}.`)];
+  // A deletion stands under "Cannot be undone".
   const { isDeleted, text } = sourceFate(head);
-  if (move > 0 && nouns !== 'files' && text !== null)
-    lines.push(isDeleted ? styles.red(escapeControls(text)) : escapeControls(text));
+  if (move > 0 && nouns !== 'files' && text !== null && !isDeleted) lines.push(escapeControls(text));
   const blocked = block === 0 ? '' : `, ${styles.red(`${count(block)} blocked`)}`;
   const time = move === 0 || head.blocks.length > 0 ? '' : `, in about ${duration(head.estimateSeconds)}`;
   const verb = verbsOf(head).will;

@@ -2,42 +2,29 @@
 
 import { jsonListLines } from '../../operations/report/json.ts';
 import { rollbackJson } from '../../operations/runs/roll-back-run.ts';
-import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import type { RollbackItem } from '../../workflows/cleanup/rollback-judgement.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import type { Cell } from '../terminal/table.ts';
+import { groupLines } from './components/groups.ts';
+import { Reasons } from './components/reasons.ts';
+import { paragraph, showSections } from './components/sections.ts';
 import { LABEL, paintedCell, showTable } from './item-table.ts';
 
-/**
- * The words for each kind of rollback: copies of keys are deleted, their usage is enabled again, results of files
- * are deleted, old files come back.
- */
+/** A rollback deletes copies of keys, enables their usage again, deletes results of files, or puts old files back. */
 const KINDS = {
-  copies: { heading: 'COPY', undone: 'will be deleted', before: 'is no longer there', stays: 'stays', isDeleted: true },
-  usage: {
-    heading: 'USAGE',
-    undone: 'will be enabled',
-    before: 'is on already',
-    stays: 'stays off',
-    isDeleted: false,
-  },
+  copies: { verb: 'delete', what: 'the copies', idle: 'Nothing that this run created is left' },
+  usage: { verb: 'enable', what: 'they work as before the run', idle: 'No key is still retired by this run' },
   results: {
-    heading: 'RESULT',
-    undone: 'will be deleted',
-    before: 'is no longer there',
-    stays: 'stays',
-    isDeleted: true,
+    verb: 'delete',
+    what: 'the results; the files themselves are not changed',
+    idle: 'No result of this run is left',
   },
-  files: { heading: 'FILE', undone: 'will be put back', before: 'is back already', stays: 'stays', isDeleted: false },
+  files: {
+    verb: 'put back',
+    what: 'the old content, under the old key',
+    idle: 'No file is still replaced by this run',
+  },
 } as const;
-
-const SCHEDULED = { undone: 'will be scheduled for deletion', before: 'is scheduled for deletion or gone' } as const;
-
-const PAUSED = { now: 'will be disabled', before: 'stays disabled', resumed: 'stays, and is enabled again' } as const;
-
-const ATTRIBUTES = { undone: 'attributes are restored', stays: 'attributes stay' } as const;
-
-const STATEMENT = { undone: 'statement is withdrawn', before: 'is withdrawn already' } as const;
 
 interface ViewOptions {
   readonly run: string;
@@ -63,15 +50,8 @@ class Tally {
   readonly keys: number[] = [];
   /** Number of keys that stay. */
   staying = 0;
-  /** True if a device only schedules the deletion of its copies. */
-  isScheduled = false;
-  /** The number of `keys` for which only a statement is withdrawn. */
-  statements = 0;
   /** The number of `keys` whose copies are from an earlier run. */
   additions = 0;
-
-  /** The number of `keys` whose copies are only disabled for now. */
-  paused = 0;
   /** The indexes of the keys that stay, and whose copies are enabled again. */
   readonly resumed: number[] = [];
 
@@ -87,8 +67,7 @@ class Tally {
   }
 
   add(item: RollbackItem): void {
-    const { index, key, stays, isScheduled, isStatement, isAddition, isRestoration } = item;
-    if (item.pausedUntil !== undefined) this.paused += 1;
+    const { index, key, stays, isAddition, isRestoration } = item;
     if (item.isResumed && index !== null) this.resumed.push(index);
     // The restorations come first, so a rollback without them keeps no names.
     if (stays === null && (isRestoration || this.#names.size > 0)) this.#names.add(key);
@@ -98,8 +77,6 @@ class Tally {
       return;
     }
     if (isAddition && stays === null) this.additions += 1;
-    if (isStatement && stays === null) this.statements += 1;
-    if (isScheduled) this.isScheduled = true;
     if (stays !== null) this.staying += 1;
     else if (index !== null) this.keys.push(index);
   }
@@ -130,118 +107,63 @@ const IN_USE = [
   'Data that a key service has encrypted with its copy cannot be decrypted afterwards.',
 ];
 
-const ONLY_MANIFEST = 'The last rollback could not write the new manifest, so it will be brought up to date.';
+const STOP_FIRST = ['First stop the applications that use these files.'];
 
-/** Number of keys of each kind that are shown without `--items`. */
-const SHOWN = 20;
+type Kind = ViewOptions['kind'];
 
-async function showText(
-  screen: Screen,
-  items: AsyncIterable<RollbackItem>,
-  { run, kind, noun, allItems, owesManifest }: ViewOptions,
-): Promise<Tally> {
-  const { styles } = screen;
-  const { heading, stays: stayed, isDeleted } = KINDS[kind];
+/** Returns a verb for the row of the item, and what it applies to or why. */
+function wordsOf(item: RollbackItem, kind: Kind): readonly [verb: string, remark: string] {
+  const { stays, objects, pausedUntil } = item;
+  if (stays !== null) return [item.isResumed ? 'enable again' : item.isRestoration ? 'keep changed' : 'keep', stays];
+  if (item.isRestoration) return ['restore', objects.map(({ object }) => object).join('; ')];
+  if (item.isStatement) return ['withdraw', 'the statement that they are unused'];
+  if (item.isAddition) return ['trim', 'the copies are from an earlier run, and lose only what this run has added'];
+  if (pausedUntil !== undefined)
+    return ['disable', 'the copies are only disabled for now, because a use can be reported an hour late'];
+  if (objects.length === 0) return ['record', 'this is undone already'];
+  const { verb, what } = KINDS[kind];
+  if (kind !== 'copies') return [verb, what];
+  const devices = [...new Set(objects.map(({ device }) => device))].join(' and ');
+  return [verb, `${what} on ${devices}${item.isScheduled ? ' will be scheduled for deletion' : ''}`];
+}
+
+async function showText(screen: Screen, items: AsyncIterable<RollbackItem>, options: ViewOptions): Promise<Tally> {
+  const [{ styles }, { kind, noun, allItems }] = [screen, options];
   const tally = new Tally();
-  const limit = allItems ? Number.POSITIVE_INFINITY : SHOWN;
-  const staying: (readonly Cell[])[] = [];
-  const leaving: (readonly Cell[])[] = [];
-  let rows = 0;
+  const byVerb = new Map<string, Reasons>();
+  const rows: (readonly Cell[])[] = [];
   for await (const item of items) {
     tally.add(item);
-    const { objects, stays, overridden } = item;
-    const label = item.name ?? item.label;
-    const usual = item.isStatement ? STATEMENT : KINDS[kind];
-    const { undone, before } = item.isScheduled ? SCHEDULED : usual;
-    const names = objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || before;
-    const what = overridden === undefined ? names : `OVERRIDDEN: ${overridden}; ${names}`;
-    const usualWords = {
-      stays: item.isStatement ? 'stays' : item.isResumed ? PAUSED.resumed : stayed,
-      undone: item.isAddition ? 'stays, but loses' : (pausedWords(item) ?? undone),
-    };
-    // Between rows about attributes, the column has no title that says what stays.
-    const isAmongAttributes = kind === 'copies' && tally.restorations.length + tally.unrestored > 0;
-    const copyWords = isAmongAttributes ? { stays: `copy ${stayed}`, undone: `copy ${usualWords.undone}` } : usualWords;
-    const words = item.isRestoration ? ATTRIBUTES : copyWords;
-    const paint = isDeleted && !item.isRestoration ? styles.red : styles.green;
-    rows += 1;
-    if (stays !== null && staying.length < limit)
-      staying.push([label, paintedCell(words.stays, styles.yellow), screen.withOptions(stays)]);
-    if (stays === null && leaving.length < limit) leaving.push([label, paintedCell(words.undone, paint), what]);
+    const { objects, stays, overridden, name = item.label } = item;
+    const [title, remark] = wordsOf(item, kind);
+    const paint = stays !== null ? styles.yellow : title === 'delete' ? styles.red : styles.green;
+    const overriding = overridden === undefined ? '' : `OVERRIDDEN: ${overridden}; `;
+    const reasons = byVerb.get(title) ?? new Reasons({ title, paint, noun });
+    byVerb.set(title, reasons);
+    reasons.add(name, overriding + remark);
+    if (!allItems) continue;
+    const details = stays ?? (objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || remark);
+    rows.push([name, paintedCell(title, paint), screen.withOptions(overriding + details)]);
   }
-  const hasAttributes = tally.restorations.length + tally.unrestored > 0;
-  const columns = [
-    LABEL,
-    { title: hasAttributes ? 'ROLLBACK' : heading },
-    { title: 'REASON, OR OBJECTS', wraps: true },
-  ];
-  await showTable(screen, columns, [...staying, ...leaving]);
-  const hidden = rows - staying.length - leaving.length;
-  if (hidden > 0) await screen.result(styles.dim(`… and ${count(hidden)} more; --items shows all`));
-  const sentence = owesManifest && tally.keys.length === 0 ? ONLY_MANIFEST : SUMMARIES[kind](tally, noun);
-  const sentences = hasAttributes && tally.keys.length + tally.staying === 0 ? [] : [sentence];
-  await screen.result(`${[...sentences, ...attributeSentences(tally)].join(' ')}  ${styles.dim(`run ${run}`)}`);
-  if (tally.keys.length > tally.additions && kind === 'copies')
-    await screen.result(IN_USE.map(styles.yellow).join('\n'));
+  await showTable(screen, [LABEL, { title: 'ROLLBACK' }, { title: 'REASON, OR OBJECTS', wraps: true }], rows);
+  const isChanging = tally.keys.length > tally.additions;
+  const cautions = isChanging && kind === 'copies' ? IN_USE : isChanging && kind === 'files' ? STOP_FIRST : [];
+  const groups = [...byVerb.values()].flatMap((reasons) => reasons.groups);
+  await showSections(
+    screen,
+    [
+      paragraph(screen, headline(tally, options)).map(styles.bold),
+      groupLines(screen, groups),
+      cautions.flatMap((text) => paragraph(screen, text)).map(styles.yellow),
+    ],
+    rows.length === 0 ? undefined : 'below',
+  );
   return tally;
 }
 
-function pausedWords({ pausedUntil }: RollbackItem): string | undefined {
-  if (pausedUntil === undefined) return undefined;
-  return pausedUntil === null ? PAUSED.now : PAUSED.before;
+function headline({ undone, staying, unrestored }: Tally, { run, kind, owesManifest }: ViewOptions): string {
+  if (undone > 0) return `Run ${run} can be rolled back${staying + unrestored > 0 ? ' only in part' : ''}.`;
+  if (owesManifest) return 'The last rollback could not write the new manifest, so it will be brought up to date.';
+  if (staying + unrestored > 0) return `Nothing of run ${run} can be rolled back now.`;
+  return `${KINDS[kind].idle}, so there is nothing to roll back.`;
 }
-
-function attributeSentences({ restorations: { length }, unrestored }: Tally): readonly string[] {
-  return [
-    ...(length === 0 ? [] : [`${quantity(length, 'key')} will get attributes back that the run has changed.`]),
-    ...(unrestored === 0 ? [] : [`${quantity(unrestored, 'key keeps', 'keys keep')} a changed attribute.`]),
-  ];
-}
-
-function restoredSummary({ keys, staying, statements }: Tally): string {
-  if (keys.length + staying === 0) return 'No key is still retired by this run, so there is nothing to roll back.';
-  const restored = keys.length - statements;
-  return [
-    ...(restored === 0 && statements > 0 ? [] : [`${quantity(restored, 'key')} can be used again as before the run.`]),
-    ...(statements === 0 ? [] : [`${quantity(statements, 'key')} will no longer count as unused.`]),
-    ...(staying === 0 ? [] : [`${quantity(staying, 'key stays as it is', 'keys stay as they are')}.`]),
-  ].join(' ');
-}
-
-function summary({ keys, staying, isScheduled, additions, paused, restorations }: Tally, noun: string): string {
-  if (keys.length + staying === 0) return 'Nothing that this run created is left, so there is nothing to roll back.';
-  const left = staying === 0 ? '' : ` ${quantity(staying, `${noun} stays`, `${noun}s stay`)} on the target.`;
-  if (keys.length === 0) return `Nothing will be deleted.${left}`;
-  const { undone } = isScheduled ? SCHEDULED : KINDS.copies;
-  const sentences: string[] = [];
-  const deleted = keys.length - additions - paused;
-  if (deleted > 0) sentences.push(`The copies of ${quantity(deleted, noun)} ${undone}.`);
-  if (paused > 0)
-    sentences.push(
-      `The copies of ${quantity(paused, noun)} will only be disabled for now, because a use can be reported an hour late.`,
-    );
-  if (additions > 0)
-    sentences.push(
-      `The copies of ${quantity(additions, noun)} are from an earlier run, and lose only what this run has added.`,
-    );
-  return `${sentences.join(' ')}${left}${restorations.length === 0 ? ` The source ${noun}s are not changed.` : ''}`;
-}
-
-function resultsSummary({ keys, staying }: Tally): string {
-  if (keys.length + staying === 0) return 'No result of this run is left, so there is nothing to roll back.';
-  const left = staying === 0 ? '' : ` ${quantity(staying, 'result stays', 'results stay')}.`;
-  return `The results for ${quantity(keys.length, 'file')} will be deleted.${left} The files themselves are not changed.`;
-}
-
-function filesSummary({ keys, staying }: Tally): string {
-  if (keys.length + staying === 0) return 'No file is still replaced by this run, so there is nothing to roll back.';
-  const left = staying === 0 ? '' : ` ${quantity(staying, 'file stays as it is', 'files stay as they are')}.`;
-  return `${quantity(keys.length, 'file')} will have the old content again, under the old key.${left} First stop the applications that use them.`;
-}
-
-const SUMMARIES: Readonly<Record<keyof typeof KINDS, (counts: Tally, noun: string) => string>> = {
-  copies: summary,
-  usage: restoredSummary,
-  results: resultsSummary,
-  files: filesSummary,
-};

@@ -37,6 +37,7 @@ type Field =
   | 'stages'
   | 'cannotBeUndone'
   | 'withoutStage'
+  | 'withoutCopy'
   | 'check'
   | 'standing'
   | 'waitingTimeEnds'

@@ -376,7 +376,7 @@ export interface SurveyDocument {
 
 /** Something that is left to do in a migration. */
 export interface OpenTask {
-  /** Only for a task that can wait: a few words, which a terminal shows in place of `text`. */
+  /** Only for a task that can wait: a few words, which a screen shows in place of `text`. */
   readonly brief?: string | undefined;
   /** The kind of the task, such as `certificates` or `trust`. A later release may add others. */
   readonly what: string;
@@ -418,6 +418,8 @@ export interface MigrationDocument extends OpenWorkDocument {
   readonly cannotBeUndone?: readonly string[] | undefined;
   /** Only in a plan of `migrate`: the keys that no stage can move or replace, by reason. Absent if there are none. */
   readonly withoutStage?: StageDocument['blocked'] | undefined;
+  /** Only for `migrate`: the objects that a decision keeps from the new device. Absent if there are none. */
+  readonly withoutCopy?: readonly WithoutCopy[] | undefined;
   /** Only if the command has written or run a plan file: its digest. */
   readonly digest?: string | undefined;
   /** Only with a plan file: the keys and files that are new since it was made. They are not touched. */
@@ -456,6 +458,23 @@ export interface MigrationDocument extends OpenWorkDocument {
   readonly error?: ErrorRecord | undefined;
 }
 
+/** Objects that get no copy for the same reason. */
+export interface WithoutCopy {
+  /** Null if their disposition has no effect. */
+  readonly disposition: 'leave' | 'destroy' | null;
+  /** For example `key` or `certificate`. */
+  readonly noun: string;
+  readonly count: number;
+  /** The names of the first 200 objects. */
+  readonly names: readonly string[];
+  /** Says why the disposition has no effect, or why `retire` cannot destroy the objects. */
+  readonly obstacle?: string | undefined;
+  /** True if `retire` destroys them only after the statement `unused`. */
+  readonly needsStatement?: true | undefined;
+  /** The name of the file, if the list under `leave` leaves them behind. */
+  readonly list?: string | undefined;
+}
+
 /** The plan of one run of a migration. */
 export interface StageDocument {
   readonly stage: string;
@@ -467,6 +486,10 @@ export interface StageDocument {
   /** The verb for the items, such as `move` or `be replaced`. */
   readonly will: string;
   readonly summary: PlanDocument['summary'];
+  /** The names of the first items that the stage will process. */
+  readonly examples: readonly string[];
+  /** Only if the list of keys has waves: the keys and objects of each. Those without a wave have the empty name. */
+  readonly waves?: readonly { readonly wave: string; readonly owners: readonly string[]; readonly count: number }[];
   /** The number of keys that get a new name. */
   readonly renamed: number;
   readonly mechanisms: Readonly<Record<string, number>>;
@@ -486,10 +509,8 @@ export interface StageDocument {
   readonly notes: readonly string[];
   /** Sentences about what cannot be undone, such as copies that become non-exportable. */
   readonly cannotBeUndone: readonly string[];
-  /** The `differences` and `notes` that a terminal shows without `--verbose`. */
+  /** The `differences` and `notes` that a screen shows without `--verbose`. */
   readonly notable: { readonly differences: readonly string[]; readonly notes: readonly string[] };
-  /** The sentences in `notable.notes` that sum up one note about several keys, each with its parts. */
-  readonly keyNotes?: readonly { readonly sentence: string; readonly note: string; readonly count: number }[];
   /** The number of public keys in `summary.move`. */
   readonly publicKeys: number;
   /** The number of keys in `summary.move` that cannot be disabled. Absent if there are none. */

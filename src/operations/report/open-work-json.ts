@@ -5,7 +5,7 @@ import type { Addition } from '../../playbook/migration-edit.ts';
 import { withCarriedOptions } from '../../primitives/encoding/shell-word.ts';
 import type { FollowedMigration } from '../status/followed-migration.ts';
 import { blockOf } from '../status/remedies.ts';
-import { BRIEF, wordsOf } from '../status/task-words.ts';
+import { briefOf, wordsOf } from '../status/task-words.ts';
 import { TASK_KINDS, type Task } from '../status/tasks.ts';
 import type { MigrationDocument, OpenWorkDocument, Wait } from './documents.ts';
 
@@ -22,8 +22,9 @@ export function openWorkJson(tasks: readonly Task[], migration: FollowedMigratio
     // Nobody should paste a statement without having read what it is about.
     ...(!task.isDue &&
       task.edit.every(({ isChoice, name }) => isChoice && !Object.hasOwn(FIXED_ANSWERS, name)) && {
-        brief: BRIEF[task.kind],
+        brief: briefOf(task.kind),
       }),
+    ...(task.awaitsFiles && { brief: 'converted files' }),
     command: task.command === null ? null : `keyferry ${task.command}`,
   }));
   return { openWork, edit: blockOf(tasks, migration) };

@@ -231,7 +231,8 @@ function commandForWave(situation: Situation, progress: Progress, { wave, due }:
     // The work in a plan for the whole list may be that of a later wave.
     const hasOwnWork = hasWork && !isAllBlocked && (!wave || unfinished !== undefined);
     const isRunDue = run === undefined && (old === undefined || hasOwnWork || due.some(needsRun));
-    return isRunDue ? { command: newPlan(wave, dirname(file)), before: [] } : running();
+    if (isRunDue) return { command: newPlan(wave, dirname(file)), before: [] };
+    return run === undefined && areStatements(due) ? { command: 'check', before: [] } : running();
   }
   if (!saved.isSigned && run === undefined) return signing(saved.path, saved.head);
   if (options.length > 0) return running(saved.path);
@@ -266,10 +267,12 @@ function nextWaves({ keys, migration: { choices, old }, waves }: Situation): rea
 const dueIn = ({ waves }: Situation, wave: string | undefined): readonly TaskKind[] =>
   [...waves].flatMap(([name, kinds]) => (!wave || name === wave.toLowerCase() ? [...kinds] : []));
 
-/** Statements need no run, so they need no new plan either. */
+/** Statements and consents need no run, so they need no new plan either. */
+const areStatements = (due: readonly TaskKind[]): boolean =>
+  due.length > 0 && due.every((kind) => TASK_KINDS[kind].isStatement);
+
 function afterPlan({ wave, planFile = '' }: Invocation, due: readonly TaskKind[]): NextCommand {
-  if (due.length > 0 && due.every((kind) => TASK_KINDS[kind].isStatement))
-    return { command: 'check', before: [], wave };
+  if (areStatements(due)) return { command: 'check', before: [], wave };
   const before = [`${planFile} has no more work, so the rest needs a new plan.`];
   return { command: newPlan(wave, dirname(planFile), 'next'), before, wave };
 }

@@ -104,6 +104,7 @@ class Tally {
   #isDue = false;
   #hasTrustAnchor = false;
   #isAboutMacs = true;
+  #awaitsFiles = true;
   #example = { label: '', reason: '' };
 
   constructor(limit: number) {
@@ -122,6 +123,7 @@ class Tally {
     this.#count += 1;
     this.#isDue ||= isDue;
     this.#isAboutMacs &&= key !== undefined && onlyComputesMacs(key);
+    this.#awaitsFiles &&= kind === 'decision' && objection?.finding === 'untried-data';
     this.#hasTrustAnchor ||= key?.isTrustAnchor === true;
     for (const { path } of files ?? []) this.#paths.add(path);
     const noun = key === undefined ? 'object' : 'key';
@@ -168,6 +170,7 @@ class Tally {
     return newTask(kind, {
       ...(this.#withoutRequest.length === this.#count && { hasNoRequests: true }),
       ...(this.#isAboutMacs && { isAboutMacs: true }),
+      ...(this.#awaitsFiles && { awaitsFiles: true }),
       isDue: this.#isDue,
       count: this.#count,
       objects: this.#objects,

@@ -85,6 +85,8 @@ export function overviewOf(runs: KnownRuns, places = placesIn(runs.ledger)): Ove
     counts.toDo,
     runs.records.reduce((sum, record) => sum + (record.onTheirWay ?? 0), 0),
   );
+  const hasTarget =
+    standing !== undefined || runs.ledger.checks.size > 0 || runs.records.some(({ devices }) => devices.length > 1);
   const simulated = [
     ...runs.records.flatMap(({ devices }) =>
       devices.filter(({ trust }) => trust === 'simulated').map(({ name }) => name),
@@ -98,7 +100,7 @@ export function overviewOf(runs: KnownRuns, places = placesIn(runs.ledger)): Ove
     assurances: assurancesOf(places.keys),
     sentence:
       [
-        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, days, onTheirWay),
+        ...keySentences({ places, total, counts, waitingTimeEnds, standing }, { days, onTheirWay, hasTarget }),
         ...fileSentences(places.files, runs.records),
       ].join(' ') || 'No run has moved a key yet.',
     knowledge: [...runs.records.flatMap(absenceIn), ...futureSentences(runs.records), ...knowledgeOf(runs.ledger)],
@@ -120,8 +122,11 @@ function waitingDaysOf(ledger: Ledger, followed: FollowedMigration | undefined):
 
 function keySentences(
   facts: Pick<Overview, 'places' | 'total' | 'counts' | 'waitingTimeEnds' | 'standing'>,
-  days: number | undefined,
-  onTheirWay: number,
+  {
+    days,
+    onTheirWay,
+    hasTarget,
+  }: { readonly days: number | undefined; readonly onTheirWay: number; readonly hasTarget: boolean },
 ): readonly string[] {
   const { places, total, counts, waitingTimeEnds, standing } = facts;
   if (total === 0) return [];
@@ -135,13 +140,16 @@ function keySentences(
   const unused = existing.filter(({ retirement }) => retirement.stepsInForce === 2);
   // A key has only one place, but it can wait for its certificate and for its verifiers.
   const trusted = standing?.tasks.find(({ kind }) => kind === 'trust')?.objects.filter(({ hasArrived }) => hasArrived);
+  const all = keys(total, places.objects.length === 0 ? 'key' : 'object');
   const period = days === 1 ? 'day of waiting ends' : `${days} days of waiting end`;
   const waiting = (whose: string): string =>
     waitingTimeEnds === undefined ? '' : `, and ${whose} ${period} on ${dayOf(waitingTimeEnds)}`;
   const sentence = (many: number, one: string, several: string): readonly string[] =>
     many === 0 ? [] : [(many === 1 ? one : several).replace('#', count(many))];
   return [
-    `${count(moved)} of ${keys(total, places.objects.length === 0 ? 'key' : 'object')} ${moved === 1 || total === 1 ? 'is' : 'are'} on the target.`,
+    hasTarget || moved > 0
+      ? `${count(moved)} of ${all} ${moved === 1 || total === 1 ? 'is' : 'are'} on the target.`
+      : `The runs have worked on one device, with ${all}.`,
     ...sentence(onTheirWay, '# more was on its way, and may be there.', '# more were on their way, and may be there.'),
     ...sentence(having('replaced'), '# has a successor there.', '# have successors there.'),
     ...sentence(

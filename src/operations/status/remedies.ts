@@ -69,10 +69,12 @@ const choicesOf = (name: Answer['name'], values: readonly string[]): readonly An
 const JUSTIFICATION = [...choicesOf('decided-by', ['"NAME"']), ...choicesOf('decision-reason', ['"REASON"'])];
 
 /** An object that a decision of its wave or owner does not cover can get the same one by its name. */
-function decisionsFor({ name }: TaskObject, migration: FollowedMigration): readonly Answer[] {
+function decisionsFor({ name, hasArrived }: TaskObject, migration: FollowedMigration): readonly Answer[] {
   const doubts = migration.doubtsAbout(name, ROUTING_KINDS).map(({ answer }) => answer);
   const written = migration.choices.decisions.about(name).filter(({ kind }) => kind === 'disposition');
   const repeated = (doubts.length > 0 ? doubts : written.slice(0, 1)).filter(({ group }) => group !== undefined);
+  // People want a key that has a copy or a successor, so its task names the repair.
+  if (doubts.length + written.length === 0 && hasArrived) return [];
   if (doubts.length + written.length === 0)
     return [...choicesOf('disposition', 'serial' in name ? ['leave', 'destroy'] : ['leave']), ...JUSTIFICATION];
   return [

@@ -8,7 +8,6 @@ import { canReencryptFiles, canSwitchOffKeys } from '../../device/migration-abil
 import { GAIN_CONSENT } from '../../device/properties/compare-keys.ts';
 import { NO_WARNING, WITHOUT_SWITCH_OFF } from '../../device/properties/working-key.ts';
 import type { DecisionKind } from '../../playbook/answers/decision-kinds.ts';
-import { FIXED_ANSWERS, type StatementKind } from '../../playbook/answers/statement.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { usersIn } from '../../primitives/keys/allowed-losses.ts';
 import { explainedLosses } from '../../primitives/keys/restrictions.ts';
@@ -22,11 +21,17 @@ const EXAMPLES = 3;
 export const here = (path: string): string => relative('.', path) || '.';
 
 /** Returns for example `4 keys (a, b, c, …)`. */
-function which({ count, objects }: Task, noun: string): string {
+function which({ count, objects }: Task, noun: string, clause = ''): string {
   const labels = objects.slice(0, EXAMPLES).map(({ label }) => label);
-  if (labels.length === 0) return quantity(count, noun);
-  return `${quantity(count, noun)} (${labels.join(', ')}${count > labels.length ? ', …' : ''})`;
+  if (labels.length === 0) return quantity(count, noun) + clause;
+  return `${quantity(count, noun)}${clause} (${labels.join(', ')}${count > labels.length ? ', …' : ''})`;
 }
+
+/** Some tasks can be about certificates and data objects too. */
+const keysOrObjects = (task: Task): string =>
+  which(task, task.objects.every(({ name }) => KEY_CLASSES.includes(name.class ?? 'secret')) ? 'key' : 'object');
+
+const KEY_CLASSES: readonly string[] = ['secret', 'private', 'public'];
 
 const oldKeys = (task: Task): string =>
   which(task, task.objects.every(({ hasArrived }) => hasArrived) ? 'replaced key' : 'old key');
@@ -126,36 +131,39 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   'working-keys': workingKeys,
   'in-use': (task, migration) => `An application may still use ${which(task, 'key')} on "${migration.from.name}".`,
   unused: (task, migration) =>
-    `Nobody has said that the applications have stopped using ${which(task, 'key')}, which keyferry cannot disable. Say it in the statement "unused", which step 2 records.${waysToState('unused', migration)}`,
+    `Nobody has said that the applications have stopped using ${keysOrObjects(task)}, which keyferry cannot disable. Step 2 records that from the statement "unused"${inList(migration)}`,
   unidentified: (task) =>
     `keyferry can neither disable ${which(task, 'key')} nor identify ${them(task)} by ${task.count === 1 ? 'its' : 'their'} material, so retire never destroys ${them(task)}. If keyferry's login may not use such a key, allow that. Otherwise give it the disposition "leave", and delete it with the tools of the device.`,
   'too-early': () => '',
   'last-statement': (task, migration) =>
-    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the statement "elsewhere".${waysToState('elsewhere', migration)}`,
+    `Nobody has said what else is encrypted under ${which(task, 'key')}, so step 3 cannot destroy ${them(task)}. Say it in the statement "elsewhere"${inList(migration)}`,
   destruction: () =>
     'To destroy the old keys at the end, retire needs two approvers in the devices file, and the statement "elsewhere", in which a person says what other data the keys protect. Keys that can only sign need no statement.',
 };
 
-/** The first plan names each later task in a few words. They follow "the migration will ask for". */
-export const BRIEF: Readonly<Partial<Record<string, string>>> = {
-  'escrow-device': 'a second HSM for spare copies under "escrow"',
-  'guessed-hash': 'the hash of HMAC keys',
-  uses: 'consent to lost uses',
-  aliases: 'consent to lost aliases',
-  signatures: 'the signatures of approvers',
+/** A screen names the later tasks in one line, so several kinds share their words. */
+const BRIEF: Readonly<Partial<Record<string, string>>> = {
+  'escrow-device': 'an escrow device',
+  'guessed-hash': 'HMAC hashes',
+  uses: 'consents',
+  aliases: 'consents',
+  'shared-iv': 'consents',
+  'old-versions': 'consents',
+  signatures: 'approvals',
+  destruction: 'approvals',
   plaintext: '--allow-plaintext',
-  certificates: 'new certificates',
-  'file-cut-over': 'the --cut-over of the files',
-  data: 'a list of the data under replaced keys',
-  'shared-iv': 'consent to new IVs for files that share one',
-  'old-versions': 'a sha256 for each converted file, or consent to results that nothing confirms',
-  format: 'a statement about data that the copies cannot read',
-  trust: 'statements that verifiers trust the new keys',
-  'cut-over': 'the --cut-over of the applications',
-  rotation: 'the --cut-over that starts the automatic rotation',
-  'working-keys': 'a statement that keys which cannot be disabled are unused',
-  destruction: 'two approvers and a statement before the destruction',
+  certificates: 'certificates',
+  'file-cut-over': '--cut-over',
+  'cut-over': '--cut-over',
+  rotation: '--cut-over',
+  data: 'statements',
+  format: 'statements',
+  trust: 'statements',
+  'working-keys': 'statements',
 } satisfies Partial<Record<TaskKind, string>>;
+
+/** Returns undefined for a kind of task that cannot wait. */
+export const briefOf = (kind: string): string | undefined => BRIEF[kind];
 
 export function wordsOf(task: Task, migration: FollowedMigration): string {
   return [
@@ -183,8 +191,7 @@ function closingOf({ kind, objects }: Task, migration: FollowedMigration): strin
   return objects.length > 0 && objects.every(isToDestroy) ? 'keyferry check has the reasons.' : WAYS_FOR_DECISION;
 }
 
-const versions = (task: Task, device: string): string =>
-  which(task, 'version').replace(' (', ` that only "${device}" has (`);
+const versions = (task: Task, device: string): string => which(task, 'version', ` that only "${device}" has`);
 
 function escrowDevice(task: Task, { from, to }: FollowedMigration): string {
   const backup = canSwitchOffKeys(from) ? ' A backup that another HSM has tried is enough too (hsm-backup).' : '';
@@ -203,7 +210,7 @@ function lostRestrictions(task: Task): string {
   const words = task.values.filter((word) => word !== GAIN_CONSENT).join(', ');
   const gain = `with a new key that can do more (${GAIN_CONSENT})`;
   const how = [words && `without ${words}`, task.values.includes(GAIN_CONSENT) && gain].filter(Boolean).join(', and ');
-  return `${which(task, 'key')} ${hasArrived ? 'arrived' : 'can move only'} ${how}. Accept that with allow-lost, or give ${them(task)} the disposition "leave".`;
+  return `${keysOrObjects(task)} ${hasArrived ? 'arrived' : 'can move only'} ${how}. Accept that with allow-lost, or give ${them(task)} the disposition "leave".`;
 }
 
 function lostUses(task: Task): string {
@@ -212,7 +219,7 @@ function lostUses(task: Task): string {
       ? ''
       : ' If the new cluster has such a user, a new plan of migrate shares the keys.';
   const lack = `Copies ${task.isDue ? 'lack' : 'will lack'} ${explainedLosses(task.values)}.`;
-  return `${lack} That concerns ${which(task, 'key')}.${sharing} If no application needs it, accept the loss with allow-lost.`;
+  return `${lack} That concerns ${keysOrObjects(task)}.${sharing} If no application needs it, accept the loss with allow-lost.`;
 }
 
 function certificates(task: Task, migration: FollowedMigration): string {
@@ -226,9 +233,8 @@ function certificates(task: Task, migration: FollowedMigration): string {
 
 function oldData(task: Task, migration: FollowedMigration): string {
   if (task.isAboutMacs) {
-    const way =
-      'A successor cannot verify old MACs. When no stored MAC needs an old key, say so in the statement "elsewhere".';
-    return `${needInWords(task, migration)} ${way}${waysToState('elsewhere', migration)}`;
+    const need = `Stored MACs may still need ${oldKeys(task)}.`;
+    return `${need} When none does, say so in the statement "elsewhere"${inList(migration)}`;
   }
   const isUnlisted = !task.isDue && migration.manifests.length === 0;
   const options = isUnlisted ? ' Listed data will need --allow-plaintext and --cut-over.' : '';
@@ -244,22 +250,19 @@ function otherFormat(task: Task, migration: FollowedMigration): string {
 
 function waysForData(migration: FollowedMigration): string {
   const { from, to, manifests } = migration;
-  const column = waysToState('elsewhere', migration);
   if (manifests.length > 0) {
     const lists = `${manifests.map(here).join(' and ')} ${manifests.length === 1 ? 'lists' : 'list'}`;
-    return `If ${lists} all of it, say so in the statement "elsewhere".${column}`;
+    return `If ${lists} all of it, say so in the statement "elsewhere"${inList(migration)}`;
   }
   const listing = canReencryptFiles(from, to)
     ? 'that data in a manifest (the field "data")'
     : 'its data keys (DEKs) in a manifest (the field "deks")';
-  return `List ${listing}. Then say in the statement "elsewhere" that there is no other data.${column}`;
+  return `List ${listing}. Then say in the statement "elsewhere" that there is no other data.`;
 }
 
-/** Names the column that takes the statement, and its usual answer. */
-function waysToState(kind: StatementKind, { choices: { keys } }: FollowedMigration): string {
-  if (keys === undefined) return '';
-  return ` You can also fill in the column "${kind}" of ${here(keys)} with "${FIXED_ANSWERS[kind][0]}".`;
-}
+/** Returns the end of a sentence about a statement. The list of keys has a column for it. */
+const inList = ({ choices: { keys } }: FollowedMigration): string =>
+  keys === undefined ? '.' : ` (a column of ${here(keys)}).`;
 
 /** The kind of decision that settles each task. */
 const ANSWERS: Readonly<Partial<Record<TaskKind, DecisionKind>>> = {
@@ -294,7 +297,7 @@ function doubtOf({ kind: task, objects, isDue }: Task, migration: FollowedMigrat
 }
 
 function trust(task: Task, migration: FollowedMigration): string {
-  return `${needInWords(task, migration)} When nobody needs them any more, say so in the statement "trust-statement".${waysToState('trust-statement', migration)}`;
+  return `${needInWords(task, migration)} When none does, say so in the statement "trust-statement"${inList(migration)}`;
 }
 
 const WAYS_FOR_DECISION =

@@ -100,6 +100,8 @@ export interface Task {
   readonly hasNoRequests?: boolean;
   /** True if all objects are HMAC keys, which encrypt nothing. */
   readonly isAboutMacs?: boolean;
+  /** True if only listed files that are not converted yet hold up the objects. */
+  readonly awaitsFiles?: boolean;
   /** Sentences with details that only the command knows. */
   readonly remarks: readonly string[];
   /** The lines for `migration.yaml` that settle the task. */

@@ -60,9 +60,7 @@ export function signerSentences(source: BoundDevice, signers: readonly ReplacedS
   if (signers.length === 0) return [];
   const keys = signers.map(({ key }) => key);
   const byKind = groupBy(signers, ({ kind }): string => kind);
-  const sentences = [
-    'An application that finds its signing key by name signs with the successor as soon as it is pointed at the new device. Update the verifiers first.',
-  ];
+  const sentences = ['Update the verifiers first: an application that finds its key by name signs with the successor.'];
   for (const [kind, [has, follows]] of Object.entries(CONSEQUENCES)) {
     const names = byKind.get(kind)?.map(({ name }) => name) ?? [];
     if (names.length === 0) continue;
@@ -73,9 +71,11 @@ export function signerSentences(source: BoundDevice, signers: readonly ReplacedS
     sentences.push(
       `${quantity(wallets.length, 'secp256k1 key')}: ${firstNames(wallets, NAMED)}. Such a key is often a wallet, whose funds must be moved with the old key.`,
     );
-  sentences.push(
-    `Some keys can never change, such as a key that firmware trusts. The vendor's own cloning may move them. Otherwise ${source.settings.name} must stay.`,
-  );
+  // A verifier that trusts a CA does not depend on the key itself.
+  if (signers.some(({ kind }) => kind !== 'end-entity'))
+    sentences.push(
+      `A key that firmware trusts can never change. Clone it with the vendor's tools, or keep ${source.settings.name}.`,
+    );
   return sentences;
 }
 

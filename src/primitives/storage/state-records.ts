@@ -303,11 +303,11 @@ export const STATE_RECORDS = {
   'device-test-lock': lock('device-tests/*.lock', 'The lock of the test of a device.'),
   'shown-notes': {
     path: 'shown-notes.txt',
-    holds: 'Digests of the notes that a terminal has shown in full.',
+    holds: 'Only from releases up to 0.8.0: digests of notes that a terminal has shown.',
     format: 'text',
     shared: 'local',
     ifCopied: VALID,
-    ifLost: 'The notes are shown in full again.',
+    ifLost: 'Nothing reads this file.',
   },
 } as const satisfies Readonly<Record<string, StateRecord>>;
 

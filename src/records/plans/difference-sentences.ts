@@ -32,27 +32,43 @@ function valuesInWords(differences: readonly CountedDifference[]): string {
   return [...changes].map(([change, all]) => `${all.map(({ attribute }) => attribute).join(', ')}${change}`).join(', ');
 }
 
+/** Objects that differ in the same way for the same reason. */
+interface DifferenceGroup extends Pick<CountedDifference, 'object' | 'count' | 'reason'> {
+  readonly names: readonly string[];
+  readonly effect: DifferenceEffect;
+  /** The effect in words, such as `can do more`. */
+  readonly words: string;
+  /** For example `decrypt false -> true`. */
+  readonly change: string;
+  readonly differences: readonly CountedDifference[];
+}
+
+export function differenceGroups(differences: readonly CountedDifference[]): readonly DifferenceGroup[] {
+  const groups = groupBy(differences, (each) =>
+    [each.object, effectOf(each), each.count, each.reason, each.allLost, each.names].join('/'),
+  );
+  return [...groups.values()].flatMap((group) =>
+    group.slice(0, 1).map((first) => {
+      const [{ object, count, reason, names = [] }, effect] = [first, effectOf(first)];
+      const change = valuesInWords(group);
+      return { object, count, reason, names, effect, words: EFFECTS[effect], change, differences: group };
+    }),
+  );
+}
+
 /**
- * Returns one sentence for each group of objects that differ in the same way for the same reason, such as
- * `1 key (intake) can do more: decrypt false -> true.` The reason follows, unless another line has explained it.
+ * Returns one sentence for each group, such as `1 key (intake) can do more: decrypt false -> true.` The reason follows,
+ * unless another line has explained it.
  */
-export function differenceSentences(
+export const differenceSentences = (
   differences: readonly CountedDifference[] = [],
   isExplained: (difference: CountedDifference) => boolean = () => false,
-): readonly string[] {
-  const groups = groupBy(differences, (each) =>
-    [each.object, effectOf(each), each.count, each.reason, each.allLost].join('/'),
-  );
-  return [...groups.values()].flatMap((group) => {
-    const [first] = group;
-    if (first === undefined) return [];
-    const { object, count, reason, names = [] } = first;
+): readonly string[] =>
+  differenceGroups(differences).map(({ object, count, names, words, change, reason, differences: all }) => {
     const examples =
       names.length === 0 ? '' : ` (${namesOfKeys(names.slice(0, EXAMPLES))}${count > EXAMPLES ? ', …' : ''})`;
-    const why = group.every(isExplained) ? '' : ` ${reason}.`;
-    return `${quantity(count, object)}${examples} ${EFFECTS[effectOf(first)]}: ${valuesInWords(group)}.${why}`;
+    return `${quantity(count, object)}${examples} ${words}: ${change}.${all.every(isExplained) ? '' : ` ${reason}.`}`;
   });
-}
 
 export const differencesAsJson = ({
   differences = [],

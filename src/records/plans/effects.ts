@@ -1,4 +1,5 @@
 /** The effects that a plan predicts for devices and files, and the sentences that show them. */
+import { basename, isAbsolute } from 'node:path';
 import type { PredictedEffect } from '../../device/action-spec.ts';
 import { count } from '../../primitives/encoding/quantities.ts';
 import { isRenaming } from '../../primitives/keys/attribute-change.ts';
@@ -116,11 +117,16 @@ export function finalEffectSentences(effects: readonly CountedEffect[] = [], isS
 
 function keptSentences(effects: readonly CountedEffect[]): readonly string[] {
   const lasting = effects.filter(({ outlastsRollback, whyFinal }) => outlastsRollback && whyFinal === undefined);
-  // The alias of a new key is only the name of that key.
-  const namesNewKey = ({ what, device }: CountedEffect): boolean =>
-    what === 'alias' && lasting.some((each) => each.fate === 'created' && each.device === device && each.what !== what);
+  const isCreated = (what: string, device: string | null): boolean =>
+    lasting.some((each) => each.fate === 'created' && each.device === device && each.what === what);
+  // The alias and the public key of a new key are parts of that key.
+  const isPartOfKey = ({ fate, what, device }: CountedEffect): boolean =>
+    (what === 'alias' && KEY_NOUNS.some((noun) => isCreated(noun, device))) ||
+    (what === 'public key' && fate === 'created' && isCreated('private key', device));
   const kept = groupBy(
-    lasting.filter((effect) => !namesNewKey(effect)),
+    lasting.flatMap((effect) =>
+      isPartOfKey(effect) ? [] : { ...effect, what: isNewKey(effect) ? 'key' : effect.what },
+    ),
     ({ fate, device, what }) => [fate, device, what].join('\n'),
   );
   const parts = [...kept.values()].flatMap((alike) =>
@@ -130,7 +136,8 @@ function keptSentences(effects: readonly CountedEffect[]): readonly string[] {
       // Several steps can change the same objects.
       const many = fate === 'created' ? counts.reduce((sum, each) => sum + each) : Math.max(...counts);
       const place = device === null ? '' : ` on ${device}`;
-      const example = name === null ? '' : ` (${name || 'no label'}${many > 1 ? ', …' : ''})`;
+      const first = name !== null && what !== 'key' && isAbsolute(name) ? basename(name) : name;
+      const example = first === null ? '' : ` (${first || 'no label'}${many > 1 ? ', …' : ''})`;
       const objects = `${nounFor(what, many)}${place}${example}`;
       const number = `${alike.some(({ isUncertain }) => isUncertain) ? 'at most ' : ''}${count(many)}`;
       return fate === 'created' ? `${number} new ${objects}` : `the change of ${number} ${objects}`;

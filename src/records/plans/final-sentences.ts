@@ -39,14 +39,15 @@ export function finalSentences(head: PlanHead): readonly string[] {
 const isFinal = (difference: CountedDifference): boolean =>
   [isLocking, isLostUse, isOwnFormat, isFixedHash].some((is) => is(difference));
 
+/** Only the diff says why a copy is locked although nobody has asked for that. */
+export const isExplained = (difference: CountedDifference): boolean =>
+  isFinal(difference) && (!isLocking(difference) || difference.isRequested === true);
+
 /** The diff for a reader who also has the `finalSentences`. It leaves out the differences without an effect. */
 export const notableDifferences = ({ differences = [] }: Pick<PlanHead, 'differences'>): readonly string[] =>
-  differenceSentences(
-    differences.filter(hasEffect),
-    (each) => isFinal(each) && (!isLocking(each) || each.isRequested === true),
-  );
+  differenceSentences(differences.filter(hasEffect), isExplained);
 
-/** The part of the diff that the `finalSentences` lack, for a terminal and for the text that approvers sign. */
+/** The part of the diff that the `finalSentences` lack, for the text that approvers sign. */
 export const furtherDifferences = (
   { differences = [] }: Pick<PlanHead, 'differences'>,
   isSaid = isFinal,

@@ -154,9 +154,9 @@ async function whyPartIsTaken(
   for (const other of rollback.staying.get(search) ?? []) if (await isThere(run, holder, other)) id = other.id;
   if (part === 'label') id ??= (await run.gate.idsWithLabel(first, rollback.harmless.get(first.label)))[0];
   if (id === undefined) return null;
-  const [which, otherPart] = part === 'label' ? [id && ` (id ${id})`, 'id'] : ['', 'label'];
+  const otherPart = part === 'label' ? 'id' : 'label';
   const way = `rename that key first, or use --override if all applications search by ${otherPart}`;
-  return `another key${which} has its earlier ${part}, so applications may get the wrong one; ${way}`;
+  return `another key has its earlier ${part}, so applications may get the wrong one; ${way}`;
 }
 
 /** A retirement relies on the uses that it has found off, and the ledger knows the retired key by its name. */

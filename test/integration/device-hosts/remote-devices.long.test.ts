@@ -127,11 +127,11 @@ describe('a device on another host', () => {
     const connections = () => readFileSync(join(fixture.dir, 'log'), 'utf8').trim().split('\n').length;
     const before = connections();
     const run = ['run', 'classic-to-cloudhsm', '--yes'];
-    const { code, stderr } = await fixture.start(run, { FAKE_SSH_SILENT: '4' }).result;
+    const { code, stdout, stderr } = await fixture.start(run, { FAKE_SSH_SILENT: '4' }).result;
     expect(code, stderr).toBe(7);
     // Each of the two devices is opened once. A further attempt would take the time of ConnectTimeout.
     expect(connections() - before - 2).toBeLessThanOrEqual(1);
-    expect(stderr.match(/^Paused/gm)).toHaveLength(1);
+    expect(stdout.match(/^Paused/gm)).toHaveLength(1);
     expect(stderr.match(/^Error: /gm)).toHaveLength(1);
     expect(stderr).toMatch(/Timeout, server there not responding\.|Connection timed out during banner exchange/);
     expect(stderr).toContain('This command must work without a question: ssh there keyferry --version');

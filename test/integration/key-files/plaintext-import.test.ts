@@ -62,7 +62,7 @@ describe('import-plaintext-key', () => {
     const fixture = plaintextFixture({ cluster: '' });
     fixture.keyFile('a.key', randomBytes(32));
     const shown = async (after: string): Promise<string> =>
-      (await fixture.run('plan', PLAYBOOK, '-i', 'files=keys/*.key', '-i', `after=${after}`)).stdout;
+      (await fixture.run('plan', PLAYBOOK, '-i', 'files=keys/*.key', '-i', `after=${after}`, '--verbose')).stdout;
     expect(await shown('shred')).toContain('deletes source keys');
     const marking = await shown('mark');
     expect(marking).toContain('file.mark');

@@ -22,7 +22,7 @@ test('a successor has the settings of its key, also later ones, and a disabled k
   expect((await fixture.keyferry('keys', 'source')).stdout).toMatch(/Same text +alias\/orders/);
 
   expect((await fixture.keyferry('migrate', '--yes', '--cut-over')).stdout).toMatch(
-    /alias\/exports\): it is out of use/,
+    /alias\/exports +it is out of use/,
   );
   expect((await next.ask<{ Keys: unknown[] }>('ListKeys')).Keys).toHaveLength(1);
   const { KeyMetadata: successor } = await next.ask<Described>('DescribeKey', { KeyId: 'alias/orders' });

@@ -65,7 +65,7 @@ describe('successors in KMS', () => {
       'type: generic-secret, bits: 384, label: payments-mac',
     );
     const plan = await planOf(fixture, 'replace-keys');
-    expect(plan).toContain('Cannot be undone: The successor of 1 key will have another format of ciphertext');
+    expect(plan).toMatch(/Cannot be undone .*The successor of 1 key will have another format of ciphertext/);
     expect(plan).toContain('its successor uses AES-256');
     expect(plan).toContain('costs money each month, and its deletion takes at least 7 days');
     expect(await planOf(fixture, 'replace-keys', '-i', 'extractable=true')).toContain('AWS KMS never exports a key');

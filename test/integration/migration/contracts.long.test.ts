@@ -102,7 +102,7 @@ describe('mechanism: auto', () => {
       'secret-512': 'rsa-aes-kwp-sha256',
     });
     expect(plan.format).toBe(5);
-    expect((await fixture.keyferry('plan', 'show', 'first.plan')).stdout).toMatch(
+    expect((await fixture.keyferry('plan', 'show', 'first.plan', '--verbose')).stdout).toMatch(
       /^Wrapping: .*rsa-oaep-sha1 for 1 key/m,
     );
     fixture.write(

@@ -56,7 +56,7 @@ test('every kind of key in the plan has one canary, and arrives on a cluster', a
   const before = await labelsOn(fixture, 'source');
   const kinds = ['des3', 'ec P-384', 'generic-secret', 'long generic-secret', 'rsa'];
   expect(((await fixture.json('plan', 'hsm-to-hsm.yaml')).moreCanaries as string[]).sort()).toEqual(kinds);
-  const { code, stdout, stderr } = await fixture.keyferry('run', 'hsm-to-hsm.yaml', '--yes');
+  const { code, stdout, stderr } = await fixture.keyferry('run', 'hsm-to-hsm.yaml', '--yes', '--verbose');
   expect(code).toBe(0);
   for (const kind of kinds) expect(stdout + stderr).toContain(`a throw-away ${kind} key was moved`);
   expect([await labelsOn(fixture, 'source'), await labelsOn(fixture, 'target')]).toEqual([before, before]);

@@ -14,6 +14,8 @@ export interface Group {
   readonly noun: string;
   /** The names of the first objects. */
   readonly names: readonly string[];
+  /** Only if the names are not those of the objects: the number of all such names. */
+  readonly nameCount?: number | undefined;
   /** The number of names that the row has even if they overflow their column. Default: 1. */
   readonly minNames?: number | undefined;
   readonly remark?: string | undefined;
@@ -23,7 +25,7 @@ const NAMES_WIDTH = 34;
 const GAP = '  ';
 const BELOW = ' '.repeat(6);
 
-function namesOf({ names, count: total, minNames = 1 }: Group): string {
+function namesOf({ names, count: objects, nameCount: total = objects, minNames = 1 }: Group): string {
   const first = (many: number): string =>
     escapeControls([...names.slice(0, many), ...(many > 0 && total > many ? ['…'] : [])].join(', '));
   let many = Math.min(minNames, names.length);

@@ -25,10 +25,15 @@ export const cannotBeUndone = (screen: Screen, sentences: readonly string[]): Se
 export const notesSection = (screen: Screen, sentences: readonly string[]): Section =>
   titled(screen.styles.yellow('Notes'), bullets(screen, sentences));
 
-export function showSections(screen: Screen, sections: readonly Section[]): Promise<void> {
-  const filled = sections.filter((lines) => lines.length > 0);
-  return resultLines(
-    screen,
-    filled.flatMap((lines, at) => (at === 0 ? lines : ['', ...lines])),
-  );
+export const blockedSection = (screen: Screen, reasons: readonly string[]): Section =>
+  titled(screen.styles.red('Blocked'), bullets(screen, reasons));
+
+/** With `below`, the command has printed something already, so an empty line comes first. */
+export function showSections(screen: Screen, sections: readonly Section[], place?: 'below'): Promise<void> {
+  const lines: string[] = [];
+  for (const section of sections.filter(({ length }) => length > 0)) {
+    const needsGap = lines.length === 0 ? place === 'below' : lines.at(-1) !== '';
+    lines.push(...(needsGap ? [''] : []), ...section);
+  }
+  return resultLines(screen, lines);
 }

@@ -158,8 +158,9 @@ export const shownStages = (stages: readonly StageDocument[], { hasChosenObjects
 
 /** The stages as they stand now. */
 export function partsOf(draft: MigrationDraft): Parts {
-  const { planned, saved } = draft;
+  const { planned, saved, found } = draft;
   return {
+    ...(found.withoutCopy.length > 0 && { withoutCopy: found.withoutCopy }),
     stages: shownStages(planned.documents, draft),
     ...(saved && { digest: saved.head.digest, appeared: byReason(saved.appeared) }),
   };

@@ -22,6 +22,7 @@ import type { LeaveList } from '../../../records/ledger/leave-list.ts';
 import type { IsOfPair, Ledger } from '../../../records/ledger/ledger.ts';
 import type { Listing } from '../../../records/plans/key-list.ts';
 import { ledgerIn } from '../../project/read-ledger.ts';
+import type { WithoutCopy } from '../../report/documents.ts';
 import { sharedLabelsOf } from '../../status/followed-migration.ts';
 import type { Task } from '../../status/tasks.ts';
 import { foreseenTasks } from '../planning/foresight.ts';
@@ -32,11 +33,10 @@ import { chosenKeys, decidedKeys, type OpenMigration } from '../progress.ts';
 import { followedBy } from '../result.ts';
 import { chooseRoutes, keysThatWillMove, type Route, type Routes, stageFor } from '../routes/choose-route.ts';
 import { cloningNotes } from '../routes/cloned-keys.ts';
-import { dispositionNotices } from '../routes/disposition-notices.ts';
 import { isChosenBy, routesOfHeldVersions, SeenVersions, versionsAlong } from '../routes/key-versions.ts';
-import { leftKeysNotice } from '../routes/left-keys.ts';
 import { isListed, listedIn, loneObjects } from '../routes/listed-objects.ts';
 import { Obstacles } from '../routes/obstacles.ts';
+import { leftByList, withDispositions } from '../routes/without-copy.ts';
 import { replacingStage, type SurveyedKey } from '../survey/survey.ts';
 import type { DeviceSurvey } from '../survey/survey-device.ts';
 import { escrowStage, requireEscrowDevice } from './escrow.ts';
@@ -50,6 +50,7 @@ export interface FoundStages {
    * the plan of a stage includes it.
    */
   readonly unplanned: Map<string, Explained>;
+  readonly withoutCopy: readonly WithoutCopy[];
   /** Null: the migration has no list of keys. */
   readonly listed: ReadonlyMap<string, Listing> | null;
   readonly obstacles: Obstacles;
@@ -102,14 +103,13 @@ export async function findKeyStages(
   const { listed, isNeeded, chosen, routes, obstacles } = routed;
   await witness?.surveyed(survey.keys, listed, ledger.names);
   const own = records.filter(({ locator }) => listed?.has(locatorName(locator)) !== false);
-  const leftKeys = leave && leftKeysNotice(options.wave === undefined ? records : own, leave, migration.leave ?? '');
-  if (leftKeys) await work.caller.notice(leftKeys);
+  const candidates = options.wave === undefined ? records : own;
+  const withoutCopy = leave === null ? [] : [...leftByList(candidates, leave, migration.leave ?? '')];
   if (leave?.decided) {
     const decided = own.filter((key) => ledger.decidedFor('disposition', key) !== undefined);
     const lone = isKind(work.from, 'pkcs11') ? await loneObjects(work) : [];
     const objects = lone.filter((other) => isListed({ other }, listed));
-    for (const note of await dispositionNotices(work, { keys: records, own: decided, objects }, leave))
-      await work.caller.notice(note);
+    withoutCopy.push(...(await withDispositions(work, { keys: records, own: decided, objects }, leave)));
   }
   // A command that goes on has these notes in its check.
   if (options.dryRun)
@@ -164,6 +164,7 @@ export async function findKeyStages(
     dueRequests: requests?.labels ?? [],
     obstacles,
     unplanned,
+    withoutCopy,
     listed,
     versions: new SeenVersions(records, isChosenBy(listed, leave), witness?.appeared),
     isNeeded,
@@ -312,7 +313,7 @@ function certificatesNote(work: OpenMigration, keys: readonly KeyRecord[]): stri
 function macNote(keys: readonly KeyRecord[]): string | undefined {
   const macKeys = keys.filter(({ attributes: { sign, verify, decrypt } }) => (sign || verify) && !decrypt);
   if (macKeys.length === 0) return undefined;
-  return `${named(macKeys, 'MAC key')} will get new material. A successor cannot verify old MACs, and nobody who shares the old key can verify new ones. To keep such a key as it is, give it the disposition leave.`;
+  return `${named(macKeys, 'MAC key')} will get new material. It verifies no old MAC, and partners need it too. The disposition leave keeps such a key.`;
 }
 
 /**

@@ -15,7 +15,7 @@ import { groupBy } from '../../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../../records/ledger/ledger.ts';
 import { differenceSentences, differencesAsJson } from '../../../records/plans/difference-sentences.ts';
 import { lastingEffectLines } from '../../../records/plans/effects.ts';
-import type { KeyList } from '../../../records/plans/key-list.ts';
+import { type KeyList, ownerIn } from '../../../records/plans/key-list.ts';
 import {
   approverShortage,
   hasOwnPlaybook,
@@ -300,7 +300,8 @@ export function stageDocument(
   const shortage = approverShortage(head);
   const first = [note ?? [], head.notable ?? []].flat();
   const notes = new KeyNotes(noun);
-  for (const item of items) if (item.action === 'move') notes.add(itemName(item), item.notes);
+  const moving = items.filter(({ action }) => action === 'move');
+  for (const item of moving) notes.add(itemName(item), item.notes);
   return {
     stage: name,
     playbook: head.playbook,
@@ -308,7 +309,11 @@ export function stageDocument(
     noun,
     will: onlyWritesRequests({ input }) ? GET_NEW_CSR : workOf(head).verbs.will,
     summary,
-    renamed: items.filter((item) => item.action === 'move' && newNameOf(item, described)).length,
+    examples: (moving.length > 0 ? moving : items.filter(({ action }) => action === 'block'))
+      .slice(0, EXAMPLES)
+      .map(itemName),
+    ...wavesOf(moving),
+    renamed: moving.filter((item) => newNameOf(item, described)).length,
     effects: lastingEffectLines(head.effects),
     ...(hasOwnPlaybook(described) && { isOwnPlaybook: true }),
     mechanisms: head.mechanisms ?? {},
@@ -318,10 +323,7 @@ export function stageDocument(
     notes: [...first, ...notes.sentences],
     cannotBeUndone: finalSentences(head),
     notable: { differences: notableDifferences(head), notes: [...first, ...notable.sentences] },
-    ...(noun === 'key' && notable.counted.length > 0 && { keyNotes: notable.counted }),
-    publicKeys: items.filter(
-      ({ action, source }) => action === 'move' && source.kind === 'key' && source.record.class === 'public',
-    ).length,
+    publicKeys: moving.filter(({ source }) => source.kind === 'key' && source.record.class === 'public').length,
     ...(head.workingKeys && { workingKeys: head.workingKeys.count }),
     leftBehind: (head.warningCauses ?? []).flatMap((cause) => (cause.code === 'left-behind' ? cause.objects : [])),
     exposesPlaintext: head.exposesPlaintext,
@@ -335,6 +337,17 @@ export function stageDocument(
     skipped: reasonsOf('skip'),
     ...(listsKeys === true && { keys: items.flatMap(keyLine) }),
   };
+}
+
+function wavesOf(items: readonly PlanItem[]): Pick<StageDocument, 'waves'> {
+  const listings = items.flatMap(({ source }) => (source.kind === 'key' ? source : []));
+  if (listings.every(({ wave }) => !wave)) return {};
+  const waves = [...groupBy(listings, ({ wave }) => wave ?? '')].map(([wave, all]) => ({
+    wave,
+    owners: [...new Set(all.map(ownerIn))].filter(Boolean),
+    count: all.length,
+  }));
+  return { waves };
 }
 
 function keyLine({ label, source, action, reason, unused }: PlanItem): NonNullable<StageDocument['keys']> {

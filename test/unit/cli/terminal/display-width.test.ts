@@ -84,3 +84,9 @@ test('a note about keyferry is folded like any other sentence, and a command is 
   expect(wrapLines('Note: keyferry cannot see these keys.', 22)).toEqual(['Note: keyferry cannot', 'see these keys.']);
   expect(wrapLines('Next: keyferry resume latest', 22)).toEqual(['Next:', 'keyferry resume latest']);
 });
+
+test('a command in the middle of a text keeps its line and its full stop, and the rest is wrapped', () => {
+  expect(
+    wrapLines('To go on, run: keyferry migrate --cut-over --home state. Then start the applications again.', 30),
+  ).toEqual(['To go on, run:', 'keyferry migrate --cut-over --home state.', 'Then start the applications', 'again.']);
+});

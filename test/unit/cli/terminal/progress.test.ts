@@ -85,7 +85,7 @@ describe('PlainProgress', () => {
     expect(lines.length).toBe(6);
   });
 
-  test('writes a line at once when the phase changes', () => {
+  test('writes one line for a short run', () => {
     const lines: string[] = [];
     const display = new PlainProgress(
       (line) => lines.push(line),
@@ -95,7 +95,7 @@ describe('PlainProgress', () => {
     display.show(aProgress(0, { state: 'moving' }));
     display.show(aProgress(1, { state: 'moving' }));
     display.show(aProgress(1, { state: 'finishing' }));
-    expect(lines.map((line) => line.split(' · ')[0])).toEqual(['Preparing', 'Moving keys', 'Cleaning up']);
+    expect(lines.map((line) => line.split(' · ')[0])).toEqual(['Moving keys']);
   });
 });
 

@@ -109,8 +109,9 @@ describe('a plan as text', () => {
         source.delete-key  Destroy a key on the device: key of step wrapper
             (temporary)
 
-      Note: the playbook leaves out 5 of 3005 keys on lab; 2 keys have a matching
-          label, but their class is not secret
+      Notes
+        - the playbook leaves out 5 of 3005 keys on lab; 2 keys have a matching label,
+          but their class is not secret
 
       Keys that will move:
       LABEL              ID                                TYPE     KCV
@@ -118,10 +119,11 @@ describe('a plan as text', () => {
       payments-aes-1007  000000000000000000000000000003ef  aes-256  a1b2c3
       payments-aes-2007  000000000000000000000000000007d7  aes-256  a1b2c3
 
-      Not moved:
-        2,962 already on cluster
-        35 not extractable
-        --items lists them
+        skip  2,962 keys  payments-aes-0036, …
+            for example payments-aes-0036: already on cluster as secret key
+            "payments-aes-0036" (--items has all reasons)
+        skip     35 keys  payments-aes-0000, payments-aes-0001, payments-aes-0002, …
+            not extractable
 
       The source keys stay where they are.
       3 of 3,000 keys will move, in about 1 s.
@@ -142,7 +144,8 @@ describe('a plan as text', () => {
       At the end:
         source.delete-key  Destroy a key on the device: key of step wrapper (temporary)
 
-      Note: the playbook leaves out 5 of 3005 keys on lab; 2 keys have a matching label, but their class is not secret
+      Notes
+        - the playbook leaves out 5 of 3005 keys on lab; 2 keys have a matching label, but their class is not secret
 
       Keys that will move:
       LABEL              ID                                TYPE     KCV
@@ -150,10 +153,9 @@ describe('a plan as text', () => {
       payments-aes-1007  000000000000000000000000000003ef  aes-256  a1b2c3
       payments-aes-2007  000000000000000000000000000007d7  aes-256  a1b2c3
 
-      Not moved:
-        2,962 already on cluster
-        35 not extractable
-        --items lists them
+        skip  2,962 keys  payments-aes-0036, …
+            for example payments-aes-0036: already on cluster as secret key "payments-aes-0036" (--items has all reasons)
+        skip     35 keys  payments-aes-0000, payments-aes-0001, payments-aes-0002, …  not extractable
 
       The source keys stay where they are.
       3 of 3,000 keys will move, in about 1 s.
@@ -194,7 +196,7 @@ describe('a plan as text', () => {
     expect(text).toContain('--allow-plaintext');
     expect(text).toContain('Blocked: no common mechanism');
     expect(text).toContain('(cannot be undone)');
-    expect(text).toContain('this plan has no fingerprints');
+    expect(text).toContain('This plan has no fingerprints');
   });
 
   test('lists blocked keys first, and counts the keys that are not shown', async () => {

@@ -6,7 +6,7 @@
  */
 import { createHash, type X509Certificate } from 'node:crypto';
 import type { Finding } from '../../../../device/adapter.ts';
-import { ABSENT, applied, block, done, note } from '../../../../device/kit/action.ts';
+import { ABSENT, applied, block, done, routineNote } from '../../../../device/kit/action.ts';
 import { STORE_CERTIFICATE } from '../../../../device/kit/successor-contract.ts';
 import {
   certificateIn,
@@ -102,7 +102,7 @@ export const storeCertificate = pkcs11Action({
       const also = issuers.length === 0 ? '' : `, with ${many}`;
       const top = { der: (issuers.at(-1) ?? certificate).raw, label: '' };
       const gap = (await issuersOnToken(token, top)).length > 0 ? [] : chainFindings(result);
-      return [note(`belongs to the ${inWords(key)}, valid until ${dayOf(certificate)}${also}`), ...gap];
+      return [routineNote(`belongs to the ${inWords(key)}, valid until ${dayOf(certificate)}${also}`), ...gap];
     });
   },
   /**

@@ -1,24 +1,54 @@
-/** Tells the operator before the first plan what becomes of the objects with the disposition `leave` or `destroy`. */
+/** Finds the objects that get no copy, and their fate. The plan names them, since a decision may be an accident. */
 
 import { randomBytes } from 'node:crypto';
+import { basename } from 'node:path';
 import type { OtherObject } from '../../../device/adapter.ts';
 import { inParallel, keysAtOnce } from '../../../device/in-parallel.ts';
 import { canRetireKeys, canSwitchOffKeys } from '../../../device/migration-abilities.ts';
 import { refOn } from '../../../device/proof/material.ts';
 import { hasFixedUses, WITHOUT_SWITCH_OFF } from '../../../device/properties/working-key.ts';
 import { nullForKey } from '../../../gate/names/renamed-arrivals.ts';
-import { quantity } from '../../../primitives/encoding/quantities.ts';
+import { compareNames } from '../../../primitives/encoding/wording.ts';
 import { FINGERPRINT_METHODS } from '../../../primitives/keys/fingerprint.ts';
-import type { KeyRecord } from '../../../primitives/keys/key-record.ts';
+import { type KeyRecord, keyKind, shownName } from '../../../primitives/keys/key-record.ts';
 import { OBJECT_NOUNS, shownObject } from '../../../primitives/keys/other-object.ts';
-import { groupBy } from '../../../primitives/lists-by-key.ts';
+import { addTo, groupBy } from '../../../primitives/lists-by-key.ts';
 import type { LeaveList, NamedObject } from '../../../records/ledger/leave-list.ts';
 import { namedKey } from '../../../records/plans/key-list.ts';
 import { deviceOpener, withOpenDevice } from '../../devices/open-devices.ts';
+import type { WithoutCopy } from '../../report/documents.ts';
 import { countsAsKey } from '../../status/key-total.ts';
 import { canDestroyObject } from '../check/data-to-destroy.ts';
 import type { OpenMigration } from '../progress.ts';
-import { keyInWords, namesInWords } from './left-keys.ts';
+
+/** A list can leave many thousands of keys behind. */
+const MAX_NAMES = 200;
+
+const named = (names: readonly string[]): Pick<WithoutCopy, 'count' | 'names'> => ({
+  count: names.length,
+  names: names.toSorted(compareNames).slice(0, MAX_NAMES),
+});
+
+/** For the list under `leave`. It returns nothing if each key that stays behind has a row of its own, with its type. */
+export function leftByList(keys: readonly KeyRecord[], leave: LeaveList, path: string): readonly WithoutCopy[] {
+  const left = new Set<KeyRecord>();
+  const byTypedRow = new Map<string, KeyRecord[]>();
+  for (const key of keys.filter(countsAsKey))
+    for (const { form, id, type } of leave.rowsFor(namedKey(key)).filter(({ isDisposition }) => !isDisposition)) {
+      left.add(key);
+      if (type !== undefined) addTo(byTypedRow, `${type}/${id}/${form}`, key);
+    }
+  for (const [only, other] of byTypedRow.values()) if (only !== undefined && other === undefined) left.delete(only);
+  if (left.size === 0) return [];
+  return [{ disposition: 'leave', noun: 'key', list: basename(path), ...named(namesOf([...left], keys)) }];
+}
+
+/** Only its type tells a key from another one with the same name. */
+function namesOf(chosen: readonly KeyRecord[], all: readonly KeyRecord[]): readonly string[] {
+  const namesakes = groupBy(all.filter(countsAsKey), shownName);
+  const isShared = (key: KeyRecord): boolean => (namesakes.get(shownName(key))?.length ?? 0) > 1;
+  return chosen.map((key) => `${shownName(key)}${isShared(key) ? ` (${key.isOpaque ? 'opaque' : keyKind(key)})` : ''}`);
+}
 
 interface Subject {
   readonly name: NamedObject;
@@ -36,11 +66,11 @@ interface Contents {
   readonly objects: readonly OtherObject[];
 }
 
-export async function dispositionNotices(
+export async function withDispositions(
   work: OpenMigration,
   { keys, own, objects }: Contents,
   leave: LeaveList,
-): Promise<readonly string[]> {
+): Promise<readonly WithoutCopy[]> {
   const rowsOf = (name: NamedObject) => leave.rowsFor(name).filter(({ isDisposition }) => isDisposition);
   const decided = own.filter((key) => countsAsKey(key) && rowsOf(namedKey(key)).length > 0);
   const others = objects.filter((object) => rowsOf(object).length > 0);
@@ -48,10 +78,11 @@ export async function dispositionNotices(
   leave.noteObjects([...keys.filter(countsAsKey).map(namedKey), ...objects]);
   const toDestroy = decided.filter((key) => leave.find(namedKey(key))?.value === 'destroy');
   const unidentified = await unidentifiedAmong(work, toDestroy);
+  const names = namesOf(decided, keys);
   const subjects: readonly Subject[] = [
-    ...decided.map((key) => ({
+    ...decided.map((key, at) => ({
       name: namedKey(key),
-      words: keyInWords(key),
+      words: names[at] ?? '',
       noun: key.isOpaque ? 'object' : 'key',
       obstacle: whyKeyStays(key, work) ?? (unidentified.has(key) ? UNIDENTIFIED : undefined),
     })),
@@ -62,20 +93,15 @@ export async function dispositionNotices(
       obstacle: canDestroyObject(object, { settings: work.from }) ? whyWorkingStays(work) : NOTHING_ELSE,
     })),
   ];
-  const { from } = work.migration;
-  const sentenceOf = ({ name, noun, obstacle }: Subject, count: number): string => {
-    const [rows, amount] = [rowsOf(name), quantity(count, noun)];
+  const fateOf = ({ name, noun, obstacle }: Subject): Omit<WithoutCopy, 'count' | 'names'> => {
+    const rows = rowsOf(name);
     const refusal = rows.every((row) => row.refusal !== undefined) ? rows[0]?.refusal : undefined;
-    if (refusal !== undefined) return `Nothing happens to ${amount}, because ${refusal}`;
-    if (leave.find(name)?.value === 'leave') return `With the disposition leave, ${amount} will stay on ${from}`;
-    const start = `With the disposition destroy, ${amount} will get no copy`;
-    if (obstacle !== undefined) return `${start}, but ${obstacle}. Only the tools of ${from} can delete these`;
-    return `${start}, and will be destroyed by retire${noun === OBJECT_NOUNS.data ? ' after the statement "unused"' : ''}`;
+    if (refusal !== undefined) return { disposition: null, noun, obstacle: refusal };
+    if (leave.find(name)?.value === 'leave') return { disposition: 'leave', noun };
+    return { disposition: 'destroy', noun, obstacle, needsStatement: noun === OBJECT_NOUNS.data || undefined };
   };
-  return [...groupBy(subjects, (subject) => sentenceOf(subject, 1)).values()].flatMap((group) =>
-    group
-      .slice(0, 1)
-      .map((first) => `${sentenceOf(first, group.length)}: ${namesInWords(group.map(({ words }) => words))}`),
+  return [...groupBy(subjects, (subject) => JSON.stringify(fateOf(subject))).values()].flatMap((group) =>
+    group.slice(0, 1).map((first) => ({ ...fateOf(first), ...named(group.map(({ words }) => words)) })),
   );
 }
 
