@@ -511,7 +511,7 @@ export class Pkcs11Device
   }
 
   async forgetLists(): Promise<void> {
-    this.#token.cache.shared?.lists.clear();
+    this.#token.cache.shared?.forgetLists();
   }
 
   async readAhead(what: 'keys' | 'other-objects'): Promise<void> {

@@ -15,6 +15,13 @@ class SharedReading {
   readonly #attributes = new Map<string, KeyAttributes>();
   /** The result of the last search for each whole class. */
   readonly lists = new Map<string, readonly Handle[]>();
+  /** The scope of answers that follow from the lists and the keys. It changes when these answers may be outdated. */
+  conclusions: object = {};
+
+  forgetLists(): void {
+    this.lists.clear();
+    this.conclusions = {};
+  }
 
   /** Session keys are left out, because the next one may get the same handle. */
   add(facts: KeyFacts): void {
@@ -81,6 +88,7 @@ export class KeyCache {
    */
   rememberProof(facts: KeyFacts, provenKey: Uint8Array): void {
     if (this.#recent.get(facts.handle) === facts) this.#recent.add({ ...facts, provenKey });
+    if (this.#shared !== undefined && facts.attributes.token === true) this.#shared.conclusions = {};
   }
 
   /** These facts do not expire, because one wrapping key serves thousands of calls. */

@@ -35,9 +35,10 @@ export async function locate(token: Token, key: KeyRef, purpose: 'use' | 'change
     const isSame = await Promise.all(handles.map((handle) => isStill(token, handle, locator)));
     handles = handles.filter((_, index) => isSame[index]);
   }
-  if (handles.length === 0) handles = await findByName(token, locator);
+  const searched = handles.length === 0 ? await searchByName(token, locator) : undefined;
+  handles = searched?.handles ?? handles;
   const [only] = handles;
-  if (only === undefined) throw await missing(token, locator);
+  if (only === undefined) throw missing(token, locator, searched?.hasUntyped === true);
   if (handles.length === 1) return only;
   return (await withUniqueId(token, locator, handles)) ?? (await chooseByFingerprint(token, key, handles, purpose));
 }
@@ -81,9 +82,8 @@ export async function isNamesake(token: Token, key: KeyRef, handle: Handle): Pro
 }
 
 /** If the module cannot read the type of an object with this name, that object may be the missing key. */
-async function missing(token: Token, name: ObjectName): Promise<KeyferryError> {
-  if (name.type === 'other' || (await findByName(token, { ...name, type: 'other' })).length === 0)
-    return token.fail('key-not-found', `the device has no ${inWords(name)}.`);
+function missing(token: Token, name: ObjectName, hasUntyped: boolean): KeyferryError {
+  if (!hasUntyped) return token.fail('key-not-found', `the device has no ${inWords(name)}.`);
   return token.fail(
     'device-refused',
     `the device has a ${inWords(name)}, but the module can no longer report its type.`,
@@ -168,6 +168,11 @@ export async function isStill(token: Token, handle: Handle, object: ObjectName):
  * search. They are compared here.
  */
 export async function findByName(token: Token, object: ObjectName): Promise<Handle[]> {
+  return (await searchByName(token, object)).handles;
+}
+
+/** `hasUntyped` is true if an object of an unknown type has the class, the id and the label. */
+async function searchByName(token: Token, object: ObjectName): Promise<{ handles: Handle[]; hasUntyped: boolean }> {
   const searchTemplate = [
     ...(object.label === '' ? [] : [{ type: CKA.LABEL, value: bytesOf(object.label) }]),
     ...(object.id === '' ? [] : [{ type: CKA.ID, value: bytesOf(object.id) }]),
@@ -187,7 +192,8 @@ export async function findByName(token: Token, object: ObjectName): Promise<Hand
     for (const handle of handles) if (!indexed.includes(handle)) token.index.add(object, handle);
     if (token.index.version !== version) token.index.hasDiffered = true;
   }
-  return handles;
+  const untyped = nameOf({ ...object, type: 'other' });
+  return { handles, hasUntyped: names.some((each) => each !== undefined && nameOf(each) === untyped) };
 }
 
 /** The index may lack changes by other programs for this long. */

@@ -19,6 +19,7 @@ import { isGone } from '../module/ckr-errors.ts';
 import { CKA, CKO } from '../module/constants.ts';
 import type { Handle } from '../module/cryptoki.ts';
 import type { Token } from '../token.ts';
+import { Answers } from '../token-cache.ts';
 import { allCertificates, digestOf, isListedCertificate, issuersOnToken } from './certificates.ts';
 import { CLASS_WORDS, FailedSearch, listObjectsOf, type SearchedClass } from './class-search.ts';
 import { ownersUnder } from './key-certificates.ts';
@@ -96,6 +97,26 @@ export async function otherObjects(
   onFailure: OnFailure = rethrow,
 ): Promise<readonly OtherObject[]> {
   await token.ensureIndexed();
+  const [stored, data] = await Promise.all([
+    listOr(onFailure, oncePerReading(token, 'certificates', certificates)),
+    listOr(onFailure, dataObjects(token, salt)),
+  ]);
+  return [...stored, ...(await oncePerReading(token, 'public keys', lonePublicKeys)), ...data];
+}
+
+const LISTS = new Answers<readonly OtherObject[]>();
+
+/** Each plan of a migration asks for these lists, and finding the owner of every object takes long. */
+function oncePerReading(
+  token: Token,
+  name: string,
+  list: (token: Token) => Promise<readonly OtherObject[]>,
+): Promise<readonly OtherObject[]> {
+  const scope = token.cache.shared?.conclusions;
+  return scope === undefined ? list(token) : LISTS.get(scope, name, () => list(token));
+}
+
+async function lonePublicKeys(token: Token): Promise<readonly OtherObject[]> {
   const privateKeys = new Map<string, Handle[]>();
   const publicKeys: (ObjectName & { readonly handle: Handle })[] = [];
   for (const [name, handle] of token.index.entries()) {
@@ -103,11 +124,7 @@ export async function otherObjects(
     if (object.class === 'private' && object.id !== '') addTo(privateKeys, object.id, handle);
     if (object.class === 'public') publicKeys.push({ ...object, handle });
   }
-  const [stored, data] = await Promise.all([
-    listOr(onFailure, certificates(token)),
-    listOr(onFailure, dataObjects(token, salt)),
-  ]);
-  const found = [...stored];
+  const found: OtherObject[] = [];
   const unpaired = await inParallel([...groupBy(publicKeys, ({ id }) => id)], token.parallel, ([id, keys]) =>
     withOtherMaterial(token, keys, privateKeys.get(id) ?? []),
   );
@@ -117,7 +134,7 @@ export async function otherObjects(
     const digest = 'spki' in half ? spkiSha256(half.spki) : null;
     found.push({ kind: 'public-key', id, label, name: nameOf({ label, id }), digest, owners: [] });
   }
-  return [...found, ...data];
+  return found;
 }
 
 const nameOf = ({ label, id }: Pick<ObjectName, 'label' | 'id'>): string =>
