@@ -30,7 +30,7 @@ export interface CaseOptions {
 export const PROVING_GOAL = 0.9;
 
 /** The goals for keyferry's speed, if that of one PKCS#11 script is 1. */
-export const SCRIPT_GOALS = { local: 0.5, network: 4 };
+export const SCRIPT_GOALS = { local: 0.5, network: 4, fewKeys: 3 };
 
 export function caseResult(result: Omit<CaseResult, 'isMet'>): CaseResult {
   const isMet = result.better === 'higher' ? result.ratio >= result.goal : result.ratio <= result.goal;

@@ -1,10 +1,11 @@
 /** The cases of the benchmark, with their sizes. */
-import type { CaseOptions, CaseResult } from './case.ts';
+import { type CaseOptions, type CaseResult, caseResult, SCRIPT_GOALS } from './case.ts';
 import { commandCallsCases } from './command-call-cases.ts';
 import { commandMemoryCase, type MemoryCaseName } from './command-memory-case.ts';
 import { dataKeyCase, dataKeyGrowthCases } from './data-key-cases.ts';
 import { deviceCallsCase } from './device-call-cases.ts';
 import { fiveKeysCases } from './five-keys-cases.ts';
+import { fiveTeamsCases } from './five-teams-cases.ts';
 import { kmsQuotaCases } from './kms-quota-cases.ts';
 import { deadMachineCase, machinesCase } from './machines-cases.ts';
 import { memoryCase } from './memory-case.ts';
@@ -36,9 +37,9 @@ const commandMemory =
 /** The round trip to an HSM in the same data centre. */
 const SCRIPT_DELAY_MS = 2;
 
-const againstScript = ({ isQuick, keys }: BenchOptions): Pick<CaseOptions, 'keys' | 'rounds'> => ({
+const againstScript = ({ isQuick, keys, rounds }: BenchOptions): Pick<CaseOptions, 'keys' | 'rounds'> => ({
   keys: keys ?? (isQuick ? 20 : 2_000),
-  rounds: isQuick ? 1 : 3,
+  rounds: rounds ?? (isQuick ? 1 : 3),
 });
 
 const migrateAgainstScript =
@@ -54,8 +55,25 @@ const dataKeysAgainstScript =
 export const CASES: Readonly<Record<string, Case>> = {
   migrate: migrateAgainstScript(0),
   'migrate-network': migrateAgainstScript(SCRIPT_DELAY_MS),
-  'five-keys': (base, { isQuick, baseline }) =>
-    fiveKeysCases(meteredModule(base.dir), { ...base, dir: base.inMemory, baseline, rounds: isQuick ? 1 : 7 }),
+  'few-keys-network': async (base, options) => {
+    const few = { ...againstScript({ ...options, keys: options.isQuick ? 20 : 600 }), delayMs: SCRIPT_DELAY_MS };
+    const result = await migrateCase(meteredModule(base.dir), { ...base, ...few, dir: base.inMemory });
+    return caseResult({ ...result, name: 'few-keys-network', goal: SCRIPT_GOALS.fewKeys });
+  },
+  'five-keys': (base, { isQuick, baseline, rounds }) =>
+    fiveKeysCases(meteredModule(base.dir), {
+      ...base,
+      dir: base.inMemory,
+      baseline,
+      rounds: rounds ?? (isQuick ? 1 : 7),
+    }),
+  'five-teams': (base, { isQuick, baseline, rounds }) =>
+    fiveTeamsCases(meteredModule(base.dir), {
+      ...base,
+      dir: base.inMemory,
+      baseline,
+      rounds: rounds ?? (isQuick ? 1 : 3),
+    }),
   'whole-job': (base, { isQuick, keys }) =>
     wholeJobCase(meteredModule(base.dir), { ...base, dir: base.inMemory, keys: keys ?? (isQuick ? 100 : 5_000) }),
   growth: (base, { isQuick }) => growthCase({ ...base, keys: isQuick ? 500 : 10_000 }),

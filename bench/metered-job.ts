@@ -12,7 +12,7 @@ import { BENCH_PIN } from './softhsm-tokens.ts';
 import { Stopwatch, type Times } from './stopwatch.ts';
 
 export interface JobCommand {
-  /** RUN stands for the run that has moved the keys. */
+  /** RUN stands for the first run, which has moved the keys. */
   readonly line: string;
   /** Default: the command of keyferry. */
   readonly program?: string;
@@ -84,9 +84,13 @@ export class Job {
     const file = join(this.dir, 'calls');
     // A command that opens no device leaves the file as it is.
     writeFileSync(file, Buffer.alloc(METER_HEADER_BYTES));
-    const args = line
-      .split(' ')
-      .flatMap((word) => (word === 'RUN' ? readdirSync(join(this.dir, '.keyferry', 'runs')) : word));
+    const args = line.split(' ').flatMap((word) =>
+      word === 'RUN'
+        ? readdirSync(join(this.dir, '.keyferry', 'runs'))
+            .sort()
+            .slice(0, 1)
+        : word,
+    );
     const times = await this.#stopwatch.time([process.execPath, program, ...args], this.dir, this.#env, exitCode);
     const reading = readMeter(file);
     const calls = [...reading.counts.values()].reduce((sum, count) => sum + count, 0);

@@ -5,10 +5,14 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { aSecret, write } from '../test/support/modules/object-kinds.ts';
+import { KEY, PlainModule } from '../test/support/modules/plain-module.ts';
+import { SOFTHSM_MODULE } from '../test/support/modules/softhsm.ts';
 import { type CaseOptions, type CaseResult, caseResult, round } from './case.ts';
 import { benchProgram } from './compile.ts';
-import { Job, type JobSetup } from './metered-job.ts';
-import { makeSoftHsmTokens } from './softhsm-tokens.ts';
+import { writeEncryptedFiles } from './encrypted-files.ts';
+import { Job, type JobSetup, type Sample } from './metered-job.ts';
+import { BENCH_PIN, makeSoftHsmTokens } from './softhsm-tokens.ts';
 
 const GROWTH = 10;
 const WAITING = 4;
@@ -19,9 +23,12 @@ const APPROVERS = ['auditor', 'custodian'];
 const COMMANDS = {
   survey: 'survey source --to target',
   plan: 'migrate --dry-run',
-  migrate: 'migrate --yes',
+  migrate: 'migrate --yes --allow-plaintext',
+  'rollback-plan': 'rollback RUN --dry-run',
+  'cut-over': 'migrate --yes --cut-over',
   check: 'check',
-  report: 'report',
+  report: 'report RUN',
+  'report-all': 'report --all',
   'retire-1': 'retire --step 1 --yes',
   'retire-2': 'retire --step 2 --yes',
   'retire-3-ask': 'retire --step 3 --yes',
@@ -31,31 +38,24 @@ const COMMANDS = {
 
 const MORE: JobSetup['more'] = {
   devices: { approvers: Object.fromEntries(APPROVERS.map((name) => [name, { 'public-key': `${name}.pem` }])) },
-  migration: { inputs: { elsewhere: 'nothing' } },
+  migration: { data: 'files.csv', inputs: { elsewhere: 'nothing' } },
 };
+
+/** These commands end with the exit code that says that people must act. */
+const WAITING_COMMANDS: readonly string[] = ['migrate', 'retire-3-ask'];
 
 /** The ratio is the growth of the command whose time grows most. */
 export async function wholeJobCase(module: string, options: Omit<CaseOptions, 'rounds'>): Promise<CaseResult> {
-  const { dir, progress } = options;
   const sizes = [options.keys / GROWTH, options.keys];
   const seconds: Record<string, number[]> = {};
   for (const keys of sizes) {
-    const template = mkdtempSync(join(dir, 'whole-job-'));
-    makeSoftHsmTokens(template, keys, 'mixed');
-    for (const way of ['command', 'library']) {
-      const job = new Job(dir, { module, tokens: join(template, 'tokens'), more: MORE }, 0);
-      writeKeys(job.dir);
-      for (const [name, line] of Object.entries(COMMANDS)) {
-        const command = way === 'command' ? { line } : { program: benchProgram('library-command'), line: name };
-        const sample = await job.measure({ ...command, exitCode: name === 'retire-3-ask' ? WAITING : 0 });
-        if (name === 'retire-2') job.wait(WAITING_DAYS + 1);
-        if (name === 'retire-3-ask') await approve(job);
+    const newJob = prepareJobs(module, options.dir, keys);
+    for (const way of ['command', 'library'] as const)
+      for await (const [name, sample] of wholeJob(newJob(), way)) {
         seconds[`${name} (${way})`] = [...(seconds[`${name} (${way})`] ?? []), round(sample.seconds, 1)];
         const inDevice = `${round(sample.deviceSeconds, 1)} s in the device`;
-        progress(`whole-job: ${keys} keys, ${way}, ${name}: ${round(sample.seconds, 1)} s, ${inDevice}`);
+        options.progress(`whole-job: ${keys} keys, ${way}, ${name}: ${round(sample.seconds, 1)} s, ${inDevice}`);
       }
-      job.remove();
-    }
   }
   return caseResult({
     name: 'whole-job',
@@ -66,6 +66,35 @@ export async function wholeJobCase(module: string, options: Omit<CaseOptions, 'r
     unit: 'times',
     detail: { keys: sizes, ...seconds },
   });
+}
+
+/** Returns a function that makes a job with this many mixed keys, and with a non-exportable key that has four files. */
+function prepareJobs(module: string, dir: string, keys: number): () => Job {
+  const template = mkdtempSync(join(dir, 'whole-job-'));
+  makeSoftHsmTokens(template, keys, 'mixed');
+  const archive = { ...aSecret('archive', KEY.AES, 32), isLocked: true };
+  const plain = PlainModule.load(SOFTHSM_MODULE);
+  write(plain, plain.open('source', BENCH_PIN), archive);
+  plain.finalize();
+  return () => {
+    const job = new Job(dir, { module, tokens: join(template, 'tokens'), more: MORE }, 0);
+    writeKeys(job.dir);
+    writeEncryptedFiles(job.dir, [archive]);
+    return job;
+  };
+}
+
+/** Yields the name and the times of each command. */
+async function* wholeJob(job: Job, way: 'command' | 'library'): AsyncIterable<readonly [string, Sample]> {
+  for (const [name, line] of Object.entries(COMMANDS)) {
+    // The library has no report of all runs.
+    if (way === 'library' && name === 'report-all') continue;
+    const command = way === 'command' ? { line } : { program: benchProgram('library-command'), line: name };
+    yield [name, await job.measure({ ...command, exitCode: WAITING_COMMANDS.includes(name) ? WAITING : 0 })];
+    if (name === 'retire-2') job.wait(WAITING_DAYS + 1);
+    if (name === 'retire-3-ask') await approve(job);
+  }
+  job.remove();
 }
 
 function writeKeys(dir: string): void {
