@@ -277,7 +277,7 @@ const SCENARIOS: Readonly<Record<string, (fixture: PlaybookFixture) => Promise<v
     const planned = async (...more: string[]) =>
       (await runCli(['plan', 'rewrap-data-keys.yaml', ...cluster, ...more, '-d', 'cluster.yaml'], { cwd: fixture.dir }))
         .stdout;
-    expect(await planned()).not.toContain('Blocked');
+    expect(await planned()).not.toMatch(/blocked/i);
     expect(await planned('-i', 'allow_unwrap=a')).toContain('cannot change attributes of an existing key');
     expect(await usage()).toEqual(allowed);
     expect((await fixture.json('verify', String(run))).summary).toEqual({ same: 2, different: 0, notCompared: 0 });

@@ -43,7 +43,7 @@ class Newcomer {
   /** Pastes the block of a command that waits, or that leads to step 3, and fills it in. */
   paste(screen: string): void {
     const block = lastBlockOn(
-      nextOf(screen).includes('--step 3') ? screen : screen.slice(screen.lastIndexOf('Waiting:')),
+      nextOf(screen).includes('--step 3') ? screen : screen.slice(screen.lastIndexOf('To do now')),
     );
     if (block === undefined) return;
     const lines = block.lines.map(withStatement);

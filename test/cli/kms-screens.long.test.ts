@@ -38,7 +38,7 @@ soakTest(
       '-y',
     );
     expect(renewal.stdout).toMatch(/1 of 1 keys will be imported[\s\S]*: 1 imported/);
-    expect(renewal.stdout).not.toMatch(/will move|can never be exported|not compared/);
+    expect(renewal.stdout).not.toMatch(/will move|^ +move |can never be exported|not compared/m);
   },
 );
 

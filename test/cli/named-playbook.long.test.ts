@@ -34,7 +34,9 @@ test('a plan names its file on the screen, in JSON, on the page and in a plan fi
   expect((await cli('plan', 'playbook.yaml', '--out', 'own.plan')).stdout).toContain(`\nPlaybook ${path}\n`);
   expect((await cli('plan', 'playbook.yaml', '--format', 'html')).stdout).toContain(path);
   expect(await fileOf('plan', 'show', 'own.plan')).toEqual({ path, isShipped: false, unused: [] });
-  expect((await cli('plan', NAME)).stdout).toContain(`\nPlaybook ${NAME}.yaml, which comes with keyferry\n`);
+  expect((await cli('plan', NAME, '--verbose')).stdout).toContain(
+    `\nPlaybook ${NAME}.yaml, which comes with keyferry\n`,
+  );
 });
 
 test('a copy that differs only in its comments is not mentioned', async () => {

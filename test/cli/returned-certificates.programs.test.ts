@@ -38,7 +38,7 @@ test.each(['pkcs11', 'kms'])('a changed certificate waits for consent on %s', as
   const waiting = await fixture.migrate(4);
   expect(work(waiting)).toEqual({});
   expect(differenceIn(waiting)).toMatch(/subject "CN=Other" instead of .* lacks the use digitalSignature/);
-  expect(JSON.stringify(waiting.edit)).toContain('# allow_changed: \\"subject,uses\\"');
+  expect(JSON.stringify(waiting.edit)).toContain('allow_changed: \\"subject,uses\\"');
   const checked = await fixture.keyferry('check');
   expect([checked.code, checked.stdout.replaceAll(/\s+/g, ' ')]).toEqual([
     5,

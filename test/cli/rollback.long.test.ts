@@ -38,7 +38,7 @@ describe('keyferry rollback', () => {
     const run = await runIn(made);
     const asked = await runCli(['rollback'], { cwd: made.dir });
     expect(asked).toMatchObject({ code: 2, stderr: expect.stringContaining('confirmation-required') });
-    expect(asked.stdout).toContain('The copies of 2 keys will be deleted.');
+    expect(asked.stdout).toMatch(/delete +2 keys .* the copies on cluster/);
     for (const args of [[], ['latest']])
       expect(await runCli(['rollback', ...args, '--yes'], { cwd: made.dir })).toMatchObject({
         code: 2,

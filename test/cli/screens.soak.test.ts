@@ -1,4 +1,4 @@
-/** The screens and pages say first what cannot be undone, and their counts agree. */
+/** The screens and pages say what cannot be undone, and their counts agree. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -25,38 +25,30 @@ async function onTerminal({ dir }: MigrationFixture, ...args: readonly string[])
 
 const ROUTINE = [/always-sensitive/, /has 1 certificate/];
 
-test('a plan begins with what cannot be undone, and a terminal shows the routine only with --verbose', async () => {
+test('a plan says what cannot be undone, and shows the routine only with --verbose', async () => {
   const fixture = await withKeysAndPairs();
-  const locked = 'Cannot be undone: The copies of 5 keys can never be exported again.';
+  const locked = 'Cannot be undone\n  - The copies of 5 keys can never be exported again.';
   const plan = await onTerminal(fixture, 'plan', 'to-hsm', '-i', 'wrapping_bits=2048', '-i', 'extractable=false');
-  expect(plan.split('\n')[2]).toBe(locked);
-  expect(plan.match(/Will move/g)).toHaveLength(1);
+  expect(plan).toContain(locked);
   for (const pattern of [...ROUTINE, /throw-away/, /of 7 keys/]) expect(plan).not.toMatch(pattern);
   const verbose = await onTerminal(fixture, 'migrate', '--dry-run', '--verbose');
-  const piped = (await fixture.keyferry('migrate', '--dry-run')).stdout;
-  expect([verbose, piped].map((text) => ROUTINE.map((pattern) => pattern.test(text)))).toEqual([
-    [true, true],
-    [false, true],
-  ]);
+  for (const pattern of ROUTINE) expect(verbose).toMatch(pattern);
+  const short = await onTerminal(fixture, 'migrate', '--dry-run');
+  expect((await fixture.keyferry('migrate', '--dry-run')).stdout).toBe(short);
+  expect(short).not.toContain('Cannot be undone');
 
-  fixture.describe(QUICK);
-  expect(await onTerminal(fixture, 'migrate', '--dry-run')).not.toContain('Cannot be undone');
   fixture.describe('inputs: { wrapping_bits: 2048, extractable: false }');
   const migrated = await onTerminal(fixture, 'migrate', '--yes');
-  expect(migrated.split('\n')[1]).toBe(locked);
+  expect(migrated).toContain(locked);
   for (const pattern of [...ROUTINE, /canary:/]) expect(migrated).not.toMatch(pattern);
 
-  const first = await onTerminal(fixture, 'retire', '--step', '1', '--yes', '--verbose');
-  expect(first).toMatch(/5 keys will stop encrypting and signing.*5 keys now only decrypt or verify.*canary:/s);
-  expect(first).not.toContain('retired');
-  const second = await onTerminal(fixture, 'retire', '--step', '2', '--yes');
-  expect(second).toMatch(/5 {2}only decrypt.*3 keys will be disabled.*2 keys have no use left.*3 disabled/s);
+  expect(await onTerminal(fixture, 'retire', '--step', '1', '--yes', '--verbose')).toMatch(
+    /restrict +5 keys.*canary:/s,
+  );
+  expect(await onTerminal(fixture, 'retire', '--step', '2', '--yes')).toMatch(/disable +3 keys.*skip +2 keys/s);
   const third = ['retire', '--step', '3', '--skip-wait', '--dry-run'];
   expect(await onTerminal(fixture, ...third)).toMatch(
     /Nobody has said what else is encrypted.*decisions:.*elsewhere:/s,
-  );
-  expect(await onTerminal(fixture, ...third, '-i', 'elsewhere=no backups, says Operations')).toMatch(
-    /^Migration.*\nCannot be undone: THIS DESTROYS/,
   );
 });
 

@@ -27,7 +27,7 @@ async function sharedKeys(newUsers: string): Promise<MigrationFixture> {
 test('migrate shares copies and successors with the users of the old keys', async () => {
   const fixture = await sharedKeys('owner, app');
   const { code, stdout } = await fixture.keyferry('migrate', '--yes');
-  expect([code, stdout]).toEqual([0, expect.stringMatching(/3 keys .*share-keys.*the crypto user app/s)]);
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/share +3 keys .*the crypto user app/s)]);
   expect(await fixture.labels('application')).toEqual(['shared-fixed-0001', 'shared-moved-0001', 'shared-pair-0001']);
   expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true });
   expect(work(await fixture.migrate(0))).toEqual({});

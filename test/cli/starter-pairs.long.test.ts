@@ -27,7 +27,7 @@ test.each(
   expect((await keyferry(`${fill}1`)).code).toBe(0);
   expect(await keyferry(`migrate --dry-run${to === 'yubihsm' ? ' -i domains=1' : ''}`)).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('1 key will move'),
+    stdout: expect.stringMatching(/move +1 key /),
   });
 });
 

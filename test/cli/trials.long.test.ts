@@ -145,7 +145,7 @@ describe('a migration under a weak mechanism', () => {
     writeFileSync(join(cwd, 'migration.yaml'), 'keyferry: 1\nmigration: job\nfrom: frankfurt\nto: dublin\n');
     const blocked = await keyferry('migrate', '--dry-run');
     expect(blocked.stdout).toContain(
-      'Blocked: 1 key (pay): the best route for this key is RSA-OAEP, but frankfurt cannot wrap and dublin cannot unwrap with it; ' +
+      'blocked  1 key  pay  the best route for this key is RSA-OAEP, but frankfurt cannot wrap and dublin cannot unwrap with it; ' +
         'rsa-pkcs1 works, but RSA PKCS#1 v1.5 is open to padding oracles while the wrapping pair exists; ' +
         'to accept that, set the input allow_weak=rsa-pkcs1',
     );

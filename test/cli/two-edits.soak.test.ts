@@ -55,8 +55,7 @@ class Newcomer {
     let screen = await this.type('migrate --dry-run');
     const whole = await this.type('migrate --dry-run --verbose');
     expect(whole.match(/^ +\d\. /gm)).toHaveLength(named.length);
-    const later = /will ask for: ([^.]*)\./.exec(screen)?.[1]?.split(';') ?? [];
-    expect([...(screen.match(/^ +\d\. /gm) ?? []), ...later]).toHaveLength(named.length);
+    expect(screen).toMatch(/^Later: /m);
     // The plan cannot count the files of a manifest that nobody has written yet, but it names what they will need.
     const withFiles = /will need\s+--allow-plaintext\s+and\s+--cut-over/.test(whole)
       ? ['plaintext', 'file-cut-over']
@@ -71,7 +70,7 @@ class Newcomer {
       const [, next = ''] = /^ {2}Next: keyferry (.*)\n$/m.exec(screen.slice(screen.lastIndexOf('  Next:'))) ?? [];
       expect(typed.push(next), screen).toBeLessThan(MAX_COMMANDS);
       screen = await this.type(next);
-      expect(screen.match(/^Waiting:/gm)?.length ?? 0, screen).toBeLessThanOrEqual(1);
+      expect(screen.match(/^To do now/gm)?.length ?? 0, screen).toBeLessThanOrEqual(1);
       expect((await this.openWork('overview')).filter((what) => !expected.includes(what))).toEqual([]);
     }
     expect(this.read('migration.yaml').match(/^inputs:/gm)?.length ?? 0).toBeLessThanOrEqual(1);

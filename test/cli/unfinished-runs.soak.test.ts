@@ -81,7 +81,7 @@ test('a plan file counts only the keys that are left', async () => {
   expect(first.stdout).toContain('3 of 4 keys will move');
   const second = await cli('run', 'all.plan', '--yes');
   expect(second.stdout).toContain('0 of 4 keys will move.');
-  expect(second.stdout).not.toContain('Keys that will move');
+  expect(second.stdout).not.toMatch(/^ +move /m);
   expect([second.code, second.stderr]).toEqual([
     0,
     expect.stringContaining('4 of the 4 keys are already on the target'),

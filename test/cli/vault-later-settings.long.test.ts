@@ -17,7 +17,9 @@ test('a version that the owner withdraws after the move keeps the old Vault unti
   await fixture.migrate(0);
   const limits = { min_decryption_version: 2, min_encryption_version: 3 };
   for (const type of types) callVault(source, `${type}/config`, limits);
-  expect((await fixture.keyferry('check')).stdout).toMatch(/4 +on target, but without the limit/);
+  expect((await fixture.keyferry('check')).stdout).toMatch(
+    /(needed +2 objects .* on target, but without the limit.*\n *){2}/,
+  );
 
   await fixture.migrate(0);
   for (const type of types) expect(callVault(target, type)).toMatchObject(limits);

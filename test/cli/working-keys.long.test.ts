@@ -308,7 +308,7 @@ describe('the consent and the statement', () => {
     const run = runs[0]?.run ?? '';
     const screens = [await screenOf(fixture, 'status', '--items'), await screenOf(fixture, 'report')];
     screens.push(await screenOf(fixture, 'rollback', run, '--yes'), await screenOf(fixture, 'status', '--items'));
-    expect(screens.join('\n')).toContain('2 keys will no longer count as unused.');
+    expect(screens.join('\n')).toMatch(/withdraw +2 keys .* the statement that they are unused/);
     expect(
       screens.filter((screen) => CALLED_OFF.test(screen) || /enabled again|enables? [a-z ]*again/.test(screen)),
     ).toEqual([]);

@@ -52,7 +52,9 @@ describe('a lock of the source key', () => {
   test('in prepare blocks the wrap of that key', async () => {
     const fixture = await ownMove({ prepare: [FIND, set('extractable', false, 'steps.found.key')], each: MOVE });
     const screen = await fixture.said(3, 'plan', 'own.yaml');
-    expect(screen).toMatch(/Cannot be undone: Changed on source: 1 secret key \(pay-0001\): set extractable to false/);
+    expect(screen).toMatch(
+      /Cannot be undone (?:.* )?- Changed on source: 1 secret key \(pay-0001\): set extractable to false/,
+    );
     expect(screen).toMatch(/pay-0001.*not extractable \(after step set_extractable has set extractable to false\)/);
   });
 
@@ -78,9 +80,9 @@ describe('a lock of the source key', () => {
     await fixture.exitsWith(0, 'validate', '--strict', 'own.yaml');
     const plan = await fixture.said(0, 'plan', 'own.yaml');
     expect(plan).toMatch(
-      /Cannot be undone: Changed on source: 2 secret keys .*: set extractable to false\. Such a key/,
+      /Cannot be undone (?:.* )?- Changed on source: 2 secret keys .*: set extractable to false\. Such a key/,
     );
-    expect(plan).not.toMatch(/Cannot be undone: [^.]*set decrypt/);
+    expect(plan).not.toMatch(/Cannot be undone(?:(?! Notes ).)*set decrypt/);
     const screen = await fixture.said(1, 'rollback', await fixture.runOwn(), '--yes');
     expect(screen).toContain('its source key can no longer be exported');
     expect(await fixture.keysOn('target')).toHaveLength(2);
@@ -130,7 +132,7 @@ describe('a step that finds the key of another item', () => {
     test('in finally runs after the comparison, and the plan names the key', async () => {
       const fixture = await ownMove({ each: MOVE, finally: [found, loss, ...FINALLY] });
       expect(await fixture.said(0, 'run', 'own.yaml', '--yes')).toMatch(
-        /Cannot be undone: \w+ on source: 1 secret key \(pay-0002\)/,
+        /Cannot be undone (?:.* )?- \w+ on source: 1 secret key \(pay-0002\)/,
       );
       const exportable = (await fixture.keysOn('source')).filter(({ attributes }) => attributes.extractable);
       expect(exportable.map(({ label }) => label)).toEqual(['pay-0001']);
@@ -169,7 +171,7 @@ describe('the plan', () => {
   test('calls a use final on a device that does not enable it again', async () => {
     const fixture = await ownMove({ each: [set('decrypt', false)] }, { defects: ['one-way-usage'] });
     expect(await fixture.said(0, 'plan', 'own.yaml')).toMatch(
-      /Cannot be undone: .*set decrypt to false\. source has refused/,
+      /Cannot be undone .*set decrypt to false\. source has refused/,
     );
     expect(await fixture.said(1, 'rollback', await fixture.runOwn(), '--yes')).toContain(
       'could not set decrypt to true',
@@ -179,7 +181,7 @@ describe('the plan', () => {
   test('announces the destruction of a key that another step has returned', async () => {
     const each = [...MOVE, RENAME, { ...DELETE, with: { key: ref('steps.set_label.key') } }];
     const screen = await (await ownMove({ each })).said(0, 'run', 'own.yaml', '--yes');
-    expect(screen).toMatch(/Cannot be undone: Destroyed on source: 2 secret keys/);
+    expect(screen).toMatch(/Cannot be undone (?:.* )?- Destroyed on source: 2 secret keys/);
     expect(screen).toMatch(/Done in .* 2 keys destroyed \(OLD-pay-000/);
   });
 });
@@ -333,7 +335,9 @@ describe('migrate', () => {
   test('takes a lock after the proof, and its page says so', async () => {
     const fixture = await ownMove({ each: [...MOVE, LOCK] });
     fixture.writeMigration({ playbooks: { move: './own.yaml' } });
-    expect(await fixture.said(0, 'migrate', '--html', 'plan.html')).toMatch(/Cannot be undone: Changed on source/);
+    expect(await fixture.said(0, 'migrate', '--html', 'plan.html')).toMatch(
+      /Cannot be undone (?:.* )?- Changed on source/,
+    );
     const page = readFileSync(join(fixture.dir, 'plan.html'), 'utf8');
     expect(page).toContain('These attributes of its keys are changed: extractable.');
     expect(page).toContain('Such a key can never be exported again');

@@ -144,7 +144,9 @@ export class Fixture {
 
   /** `caller` takes the place of the command line for this command. */
   async keyferry(home: Home, args: readonly string[], caller?: CommandLine): Promise<Said> {
-    const said = await this.#call([...args, '--home', home], caller);
+    // The operator reads the reason for each key.
+    const details = args[0] === 'check' ? ['--verbose'] : [];
+    const said = await this.#call([...args, ...details, '--home', home], caller);
     const output = `${said.stdout}${said.stderr}`.trimEnd().replaceAll(/^/gm, '    ');
     this.transcript.push(`  $ keyferry ${args.join(' ')} --home ${home} (exit code ${said.code})\n${output}`);
     const known = new Set(this.history.runs.map(({ id }) => id));

@@ -25,7 +25,7 @@ async function jsonOf(sample: StoredSample, code: number, ...args: readonly stri
 async function destructionAYearLater(sample: StoredSample): Promise<string> {
   vi.setSystemTime(A_YEAR_LATER);
   const { code, stdout, stderr } = await sample.run('retire', '--step', '3', '--dry-run');
-  expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('2 keys will be destroyed')]);
+  expect([code, stdout + stderr]).toEqual([0, expect.stringMatching(/destroy +2 keys/)]);
   return stdout + stderr;
 }
 

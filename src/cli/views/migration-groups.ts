@@ -29,9 +29,9 @@ const WORDS: Readonly<Record<StageName, Words>> = {
   certificates: { title: 'store', remark: 'certificates of the new keys' },
   data: { title: 're-encrypt' },
   deks: { title: 'rewrap' },
-  'cut-over': { title: 'cut over', remark: 'the results replace these files' },
+  'cut-over': { title: 'cut over' },
   limits: { title: 'configure', remark: 'the limits of the old Vault' },
-  rotation: { title: 'configure', remark: 'the new Vault begins to rotate them' },
+  rotation: { title: 'configure', remark: 'they begin to rotate in the new Vault' },
   share: { title: 'share' },
   'retire-1': { title: 'restrict', remark: 'they stop encrypting and signing' },
   'retire-2': { title: 'disable', remark: 'they stop decrypting and verifying' },
@@ -73,9 +73,7 @@ function groupsOfStage(stage: StageDocument, options: GivenOptions): readonly Gr
   const { title, remark, noun: named = stage.noun } = wordsOf(stage);
   const [many, noun] = isRetiring(stage.stage) ? retiredAmount(stage) : [stage.expected ?? summary.move, named];
   const details = detailsOf(stage, options);
-  // The option that the operator must give matters more than the usual words.
-  const usual = needsCutOver(stage.stage) && !options.cutOver ? [] : (remark ?? []);
-  const main = { title, count: many, noun, names: examples, remark: [usual, details].flat().join(', ') };
+  const main = { title, count: many, noun, names: examples, remark: [remark ?? [], details].flat().join(', ') };
   if (stage.stage !== 'retire-1' && stage.stage !== 'retire-2') return [main];
   const unused = ['they still work, and are stated to be unused', ...(many === 0 ? details : [])].join(', ');
   const unchanged =

@@ -64,7 +64,7 @@ export class MigrationView {
     // Such a preview is followed by the plans of its waves. A plan that people confirm or sign has all its notes.
     const isOverview = waves.length > 0 && !options.verbose && plan.next !== undefined && plan.digest === undefined;
     const pointer = `  The plans of the waves have ${quantity(notes.length, 'note')}, which --verbose shows now.`;
-    await showSections(screen, [
+    const sections = [
       this.#head(plan),
       [...(isIdle ? ['There is nothing to do now.'] : []), ...this.#table(plan, work), ...bullets(screen, updates)],
       [...groupLines(screen, waves), ...(isOverview && notes.length > 0 ? [pointer] : [])],
@@ -77,7 +77,8 @@ export class MigrationView {
       ),
       cannotBeUndone(screen, this.#unsaid(plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone))),
       notesSection(screen, this.#unsaid([...(isOverview ? [] : notes), ...obstacles])),
-    ]);
+    ];
+    await showSections(screen, sections, plan.runs.length > 0 ? 'below' : undefined);
     await this.#showKeys(plan);
     await showSections(screen, [this.#approvers(plan), this.#tasksOfPlan(plan)], 'below');
     // A question or the runs follow.

@@ -54,7 +54,7 @@ export const PLAYBOOK_REMEDIES: readonly Row[] = [
   { task: 'data', remedy: stateNothingElse },
   { task: 'format', remedy: () => ({ way: 'When no such data is left, say so with the input "elsewhere".' }) },
   { task: 'trust', remedy: () => ({ way: 'When nobody needs them any more, say so with -i trust=…' }) },
-  { task: 'move', fits: ({ place }) => place === 'toDo', remedy: survey('No run has processed', 'last') },
+  { task: 'move', fits: ({ place }) => place === 'toDo', remedy: survey('No run has moved', 'last') },
   { task: 'move', remedy: survey('Only a backup has a copy of', 'last') },
   // A migration has this task only after a check.
   { task: 'escrow-device', isBeyondMigrate: ({ objection }) => objection === undefined, remedy: keepMaterial },

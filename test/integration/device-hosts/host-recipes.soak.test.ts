@@ -92,7 +92,7 @@ test('secret keys move from an old host, and key pairs stay there', async () => 
   expect(prepared).toMatchObject({ code: 0, stdout: expect.stringContaining('usage: p11-kit'), stderr: '' });
   const moved = await follow(migration);
   expect(moved.code, moved.stdout + moved.stderr).toBe(3);
-  expect(moved.stdout).toMatch(/^Blocked: 1 key \(tls\)/m);
+  expect(moved.stdout).toMatch(/^ +blocked +1 key +tls /m);
   expect(moved.stdout).toContain('3 migrated');
 
   expect(await keysOn('target')).toEqual(keys.sort());

@@ -76,7 +76,7 @@ async function fillLuna(fixture: MigrationFixture): Promise<readonly string[]> {
 function follow(fixture: MigrationFixture, screen: string): readonly string[] {
   const block = lastBlockOn(screen);
   if (block !== undefined) {
-    const lines = block.lines.map((line) => withStatement(line).replace(/# (?=allow_lost)/, ''));
+    const lines = block.lines.map((line) => withStatement(line).replace(/# (?=(?:inputs: \{ )?allow_lost)/, ''));
     fixture.write(
       'migration.yaml',
       pasted(readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'), { ...block, lines }),
@@ -84,7 +84,7 @@ function follow(fixture: MigrationFixture, screen: string): readonly string[] {
   }
   for (const [, label = ''] of screen.matchAll(/^CSR written: requests\/(.*)\.csr$/gm))
     fixture.write(`certificates/${label}.pem`, `${AUTHORITY.issue(label, successorOf(fixture, label))}`);
-  const inputs = new Set(screen.match(/(?<=^Blocked: .*-i )\w+=[\w-]+/gm));
+  const inputs = new Set(screen.match(/(?<=^ +(?:blocked|-) .*-i )\w+=[\w-]+/gm));
   const next = screen.match(/(?<=Next: keyferry ).*/g)?.at(-1) ?? '';
   return [...next.split(' '), ...[...inputs].flatMap((input) => ['-i', input])];
 }

@@ -197,7 +197,7 @@ test.each([
   expect(await filesDevice().preview('restore', [{ path }], null)).toEqual([[finding]]);
   const planned = await cli('rollback', first, '--dry-run');
   expect([planned.code, planned.stdout]).toEqual([3, expect.stringContaining(reason)]);
-  expect(planned.stdout).not.toContain('will be put back');
+  expect(planned.stdout).not.toMatch(/^ +put back/m);
 });
 
 test('a data key that was written since its commit keeps the key and the IV of the commit', async () => {

@@ -63,7 +63,7 @@ test('a row with the wrong KEK keeps the right one, also without the state direc
   const dataKey = randomBytes(32);
   const row = project.encrypt('a.dek', dataKey, { key: SECOND, algorithm: 'aes-cbc-nopad' });
   project.write('deks.csv', `${HEADING}${row.replace(SECOND, FIRST)}\n`);
-  expect(await screenOf(project, 'migrate', '--dry-run')).toMatch(/will ask for this.*Nothing will confirm/);
+  expect(await screenOf(project, 'migrate', '--dry-run', '--verbose')).toMatch(/Later.*Nothing will confirm/);
   expect(waits(await project.migrate(4, ...ALL))).toEqual(['data']);
   expect(project.decrypt('a.dek', 'deks.csv')).not.toEqual(dataKey);
   expect(await project.neededKeys()).toEqual([FIRST, SECOND]);

@@ -84,7 +84,7 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
   fixture.describe(`${LISTS}${WITHOUT_SWITCH_OFF}\n${inputs}`);
   expect((await fixture.retire(0, 1)).stages).toMatchObject([{ summary: { move: 2, block: 0 } }]);
   const { stdout } = await fixture.keyferry('retire', '--step', '2', '--dry-run', '--items');
-  expect(stdout).toContain('2 keys will be disabled, and 3 keys will be recorded as unused');
+  expect(stdout).toMatch(/disable +2 keys.*\n +record +3 keys/);
   expect(stdout).toMatch(/^data .* will be recorded as unused\n(.*\n)*orders .* will be disabled$/m);
   const run = (await fixture.retire(0, 2)).runs[0]?.run ?? '';
   expect(decrypting()).toEqual(['archive', 'data']);

@@ -62,7 +62,7 @@ test.each(everyNth(3, ROWS))(
     const { code, stdout, stderr } = await fixture.keyferry('migrate', '--yes');
     // A renamed key that cannot sign cannot prove which key it is. That blocks it, and the next task names the failure.
     const isInDoubt = renamed === 'source' && failing === 'source';
-    const blocked = `Blocked: 1 key ${isInDoubt ? '.*cannot prove that[^]*' : '.*'}${CODE}`;
+    const blocked = `blocked +1 key ${isInDoubt ? '.*cannot prove that[^]*' : '.*'}${CODE}`;
     if (isExportable) expect([code, stdout], stderr).toEqual([3, expect.stringMatching(blocked)]);
     // Scripts of earlier releases repeat the command after exit code 7, which a failing successor can still cause.
     else expect([3, 4, 7], stderr).toContain(code);

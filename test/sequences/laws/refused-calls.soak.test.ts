@@ -61,9 +61,9 @@ soakTest('a copied key whose signature fails for ever holds up no other work, an
   calls.refusal = { kind: 'source C_Sign ECDSA_SHA256', code: 0x8000_0077 };
   const { state, screens, wrongs } = await play(fixture);
   expect([state, wrongs], screens).toEqual(['blocked', []]);
-  expect(screens).toMatch(/Blocked: 1 key \(web-0001\).*CKR_0x80000077.*1 stored/s);
+  expect(screens).toMatch(/blocked +1 key +web-0001 .*CKR_0x80000077.*1 stored/s);
   fixture.write('leave.csv', 'label,by,reason\nweb-0001,Security office,it no longer signs\n');
   appendFileSync(join(fixture.dir, 'migration.yaml'), '\nleave: leave.csv\n');
   const { code, stdout } = await fixture.keyferry('migrate', '--yes');
-  expect([code, stdout]).toEqual([4, expect.not.stringContaining('Blocked')]);
+  expect([code, stdout]).toEqual([4, expect.not.stringMatching(/^ *blocked/im)]);
 });

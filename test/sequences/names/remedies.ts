@@ -75,7 +75,7 @@ const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/the (label|id) that its applications were given finds another key/, settleGivenName],
   [/new-label|column new-id/, chooseName],
   [/rename (?:that key|one of them)/, renameRivals],
-  [/switch (?:these|the|its) uses on again|let it sign \(CKA_SIGN\) with the tool/, switchOnAgain],
+  [/enable (?:these|the|its) uses again|let it sign \(CKA_SIGN\) with the tool/, switchOnAgain],
 ];
 
 /** Returns false if the screen has asked for nothing that the operator can do. */
@@ -120,7 +120,7 @@ const hasForgottenSuccessor = (world: World, old: OldKey): boolean =>
 /** Takes the first remedy that a block of the plan or a row of the check offers for this key. */
 function answerFor(about: Omit<Complaint, 'line'>): string | null {
   const { label, id } = about.old.name;
-  const isAbout = new RegExp(`^\\s*(?:Blocked: [^(]*\\((?:[^)]*, )?${label}[,)]|${label} +${id} )`);
+  const isAbout = new RegExp(`^\\s*(?:blocked +\\d+ \\w+ +(?:\\S+, )*${label}[, ]|${label} +${id} )`);
   const lines = about.screen.split('\n').filter((line) => isAbout.test(line));
   for (const [words, act] of FOR_KEYS)
     for (const line of lines) {

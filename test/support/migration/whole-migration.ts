@@ -120,7 +120,8 @@ export class WholeMigration {
     for (const [name, text] of Object.entries({ ...screens, report })) {
       for (const concern of attention) expect([name, text]).toEqual([name, expect.stringContaining(concern.text)]);
       if (name !== 'report') expect([name, text]).toEqual([name, expect.stringContaining(sentence)]);
-      if (attention.length > 0) expect([name, /What needs attention:?\s+Nothing/.test(text)]).toEqual([name, false]);
+      if (attention.length > 0)
+        expect([name, /What needs attention\s+Nothing|Nothing needs attention/.test(text)]).toEqual([name, false]);
       expect([name, /\b0 of [\d,]+ keys (moved|were)/.test(text)]).toEqual([name, false]);
     }
     await this.#checkPaper(screens['report --all']);

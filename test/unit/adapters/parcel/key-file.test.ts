@@ -159,7 +159,7 @@ describe('a key file that somebody has saved again', () => {
     'without the last line end': (text) => text.trimEnd(),
     'as UTF-16': utf16,
     'as big-endian UTF-16': (text) => new Uint8Array(Buffer.from(utf16(text)).swap16()),
-    'with a comment': (text) => text.replace('CKA_ID', '# Seen by Ann on 3 May: äöü\nCKA_ID'),
+    'with a comment': (text) => text.replace('CKA_ID', '# Checked on 3 May: äöü\nCKA_ID'),
   };
   for (const [how, save] of Object.entries(saved))
     it(`is read ${how}`, () => expect(readKeyFile(save(writeKeyFile(PRIVATE)))).toEqual(PRIVATE));
