@@ -66,6 +66,8 @@ th { font-weight: 600; white-space: normal; vertical-align: bottom; }
 .keys { font-size: .8125rem; }
 .keys td, .keys th { padding-right: .75rem; white-space: normal; }
 .keys td:first-child:not(.long), .keys td:nth-child(2):not(.long) { white-space: nowrap; }
+.keys:has(th:nth-child(11)) :is(td, th) { padding-right: .5rem; }
+.keys:has(th:nth-child(11)) td:first-child:not(.long) { white-space: normal; overflow-wrap: anywhere; min-width: 6rem; }
 .changes dl { grid-template-columns: 4.75rem 1fr; gap: 0 .5rem; } .changes td:last-child { width: 70%; }
 .own dl { grid-template-columns: 5.25rem 1fr; } .own td:first-child { width: 20%; } .own td:last-child { width: 62%; }
 .tasks li + li { margin-top: .5rem; } .tasks .detail { font-size: .875rem; }
