@@ -80,6 +80,6 @@ test('the plan counts a listed key without a label, and Vault takes the name of 
   const fixture = withKeys({ '0a': 'payroll' }, 'vault');
   fixture.write('keys.csv', 'id\n0a\n');
   const { stdout } = await fixture.keyferry('plan', 'replace-signing-keys', '--keys', 'keys.csv', '-i', 'folder=.');
-  expect(stdout).toMatch(/will be replaced:\n.*\npayroll .*1 of 1 keys will be replaced/s);
+  expect(stdout).toMatch(/replace +1 key +payroll.*1 of 1 keys will be replaced/s);
   expect(stdout).not.toContain('the list names');
 });

@@ -263,7 +263,7 @@ describe('a rollback', () => {
   test('that keeps all copies does not call itself complete', async () => {
     const fixture = await ownMove({ each: [...MOVE, set('encrypt', false), LOCK] });
     expect(await fixture.said(1, 'rollback', await fixture.runOwn(), '--yes')).toMatch(
-      /pay-0001 copy stays .* Partly rolled back/,
+      /keep \d keys? .*pay-0001.* Partly rolled back/,
     );
   });
 });

@@ -61,13 +61,12 @@ export class MigrationView {
     const isIdle = work.length + updates.length === 0;
     const notes = notesOf(plan, working, options.verbose);
     const obstacles = obstacleSentences(...plan.stages.flatMap(({ isLater, trials }) => (isLater ? [] : [trials])));
-    // Such a preview is followed by the plans of its waves. A plan that people confirm or sign has all its notes.
-    const isOverview = waves.length > 0 && !options.verbose && plan.next !== undefined && plan.digest === undefined;
-    const pointer = `  The plans of the waves have ${quantity(notes.length, 'note')}, which --verbose shows now.`;
+    const elsewhere = options.verbose || notes.length === 0 ? undefined : placeOfNotes(plan, waves.length > 0);
+    const pointer = `  ${elsewhere} ${quantity(notes.length, 'note')}, which --verbose shows now.`;
     const sections = [
       this.#head(plan),
       [...(isIdle ? ['There is nothing to do now.'] : []), ...this.#table(plan, work), ...bullets(screen, updates)],
-      [...groupLines(screen, waves), ...(isOverview && notes.length > 0 ? [pointer] : [])],
+      [...groupLines(screen, waves), ...(elsewhere === undefined ? [] : [pointer])],
       this.#blocks(plan),
       titled(screen.styles.bold('Effects'), bullets(screen, working.flatMap(this.#effectsOf, this))),
       diffSection(
@@ -76,7 +75,7 @@ export class MigrationView {
         options.verbose,
       ),
       cannotBeUndone(screen, this.#unsaid(plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone))),
-      notesSection(screen, this.#unsaid([...(isOverview ? [] : notes), ...obstacles])),
+      notesSection(screen, this.#unsaid([...(elsewhere === undefined ? notes : []), ...obstacles])),
     ];
     await showSections(screen, sections, plan.runs.length > 0 ? 'below' : undefined);
     await this.#showKeys(plan);
@@ -167,9 +166,9 @@ export class MigrationView {
     if (openWork === undefined)
       return titled(screen.styles.bold('The migration will ask for this'), numbered(screen, asks));
     if (!isEnding && yes) return [];
-    // The row of its stage names the option for plaintext, and a run settles most questions only afterwards.
+    // A plan that waits for its confirmation leaves most questions to the end of its command.
     const tasks = openWork.map((task) =>
-      isEnding && task.what !== 'plaintext' ? task : { ...task, brief: task.brief ?? briefOf(task.what) },
+      isEnding && !IN_ROWS.includes(task.what) ? task : { ...task, brief: task.brief ?? briefOf(task.what) },
     );
     const due = tasks.filter(({ brief }) => brief === undefined);
     for (const task of due) this.#said.add(identityOf(task));
@@ -178,6 +177,9 @@ export class MigrationView {
     return [...taskSection(screen, tasks, verbose), ...editLines(screen, isEnding && needsEdit ? edit : undefined)];
   }
 }
+
+/** The rows of their stages name the options for these tasks. */
+const IN_ROWS: readonly string[] = ['plaintext', 'file-cut-over'];
 
 const KEY_STATES = {
   inUse: 'still encrypt or sign',
@@ -201,6 +203,13 @@ function notesOf(
       : [...(isVerbose ? stage : stage.notable).notes, ...(copiesObjects ? [] : stage.leftBehind)],
   );
   return [...new Set(notes)];
+}
+
+/** People read the notes once: in the plan that they confirm, or that they save and sign. */
+function placeOfNotes({ next, digest, openWork }: MigrationDocument, hasWaves: boolean): string | undefined {
+  if (digest === undefined) return hasWaves && next !== undefined ? 'The plans of the waves have' : undefined;
+  const isAboutToRun = next === undefined && openWork !== undefined;
+  return isAboutToRun ? 'The saved plan has' : undefined;
 }
 
 const identityOf = ({ what, count: many, objects }: OpenTask): string => JSON.stringify([what, many, objects]);

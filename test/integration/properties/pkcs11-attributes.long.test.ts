@@ -284,7 +284,7 @@ test('each attribute of the other objects arrives on a token, and a mark of trus
 
   const { stdout } = await fixture.keyferry('migrate', '--yes', '--allow-plaintext');
   expect(
-    stdout.match(/1 (certificate|public key) .* can do less: trusted true -> false.*allow_lost names trusted/g),
+    stdout.match(/can do less +1 (certificate|public key) .* trusted true -> false.*allow_lost names trusted/g),
     stdout,
   ).toHaveLength(2);
   for (const values of objects) {

@@ -193,7 +193,7 @@ export async function checkDevice(
     );
   notes.push(...(await withRetry(clock, () => usageNotes(objects, options))));
   notes.push(...[...check.warnings].toSorted().map((warning) => `${capitalised(warning)}.`));
-  if (check.recertified.length > 0) notes.push(pinningNote(check.recertified));
+  if (check.recertified.length > 0) laterNotes.push(pinningNote(check.recertified));
   notes.push(...(await withRetry(clock, () => requestNotes(objects, options))));
   for (const other of others)
     laterNotes.push(...(await withRetry(clock, () => formatNotes(old, other, objects, salt))));
