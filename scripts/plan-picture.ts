@@ -10,7 +10,10 @@ import { startBrowser } from '../test/support/journal/browser.ts';
 const ROOT = join(import.meta.dirname, '..');
 const SIZE = { width: 1000, height: 700, deviceScaleFactor: 1, mobile: false };
 /** A frame keeps the headings in the picture from looking like those of the README. */
-const FRAME = `document.body.insertAdjacentHTML('beforeend', '<div style="position: fixed; inset: 0; border: 2px solid #8c959f"></div>')`;
+const FRAME = `
+  document.documentElement.style.overflow = 'hidden';
+  document.body.appendChild(document.createElement('div')).style.cssText = 'position: fixed; inset: 0; border: 2px solid #8c959f';
+`;
 
 const printed = commandsOf('README.md').map(({ command }) => command);
 const example = printed.slice(
@@ -30,7 +33,6 @@ try {
   const page = await browser.open(pathToFileURL(join(cwd, 'plan.html')).href);
   await page.evaluate(FRAME);
   await page.send('Emulation.setDeviceMetricsOverride', SIZE);
-  await page.send('Emulation.setScrollbarsHidden', { hidden: true });
   const { data } = await page.send('Page.captureScreenshot', { format: 'png' });
   writeFileSync(join(ROOT, 'docs/plan.png'), Buffer.from(String(data), 'base64'));
 } finally {

@@ -10,7 +10,7 @@ import { folderOfTest } from '../support/runner/test-folders.ts';
 import type { PrintedFile } from './page.ts';
 
 /** The width of the reader's terminal. Wider output would not fit into a rendered page. */
-const COLUMNS = 110;
+const COLUMNS = 100;
 
 export class Reader {
   readonly #root = folderOfTest();
