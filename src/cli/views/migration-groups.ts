@@ -58,7 +58,8 @@ function detailsOf(stage: StageDocument, { cutOver, allowPlaintext, verbose }: G
   if (willExpose(stage)) details.push(allowPlaintext ? 'in plaintext' : 'needs --allow-plaintext');
   if (stage.mayExposePlaintext) details.push('inside the devices if the new keys allow it');
   if (needsCutOver(stage.stage) && !cutOver) details.push('needs --cut-over');
-  if (quorum > 0) details.push(`waits for ${quantity(quorum, 'signature')}`);
+  // The approval of the migration concerns all its stages, and is one of the tasks.
+  if (quorum > 0 && (isStep || isOwnPlaybook)) details.push(`waits for ${quantity(quorum, 'signature')}`);
   return details;
 }
 

@@ -79,7 +79,9 @@ export class MigrationView {
     ];
     await showSections(screen, sections, plan.runs.length > 0 ? 'below' : undefined);
     await this.#showKeys(plan);
-    await showSections(screen, [this.#approvers(plan), this.#tasksOfPlan(plan)], 'below');
+    const [approvers, tasks] = [this.#approvers(plan), this.#tasksOfPlan(plan)];
+    // A single line about later tasks needs no section of its own.
+    await showSections(screen, [approvers, tasks], approvers.length + tasks.length > 1 ? 'below' : undefined);
     // A question or the runs follow.
     if (plan.next === undefined && options.asks === undefined) await screen.text('\n');
   }
