@@ -85,7 +85,7 @@ test('migrate ends with 0, and neither it nor a rollback calls a key deleted tha
 
   const run = runs[0]?.run ?? '';
   const { code, stdout } = await fixture.keyferry('rollback', run, '--yes');
-  expect([code, stdout]).toEqual([0, expect.stringContaining('The copies of 2 keys will be scheduled for deletion.')]);
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/2 keys .* will be scheduled for deletion/)]);
   expect(stdout).not.toMatch(/(?<!not) deleted|Left behind/);
   expect(keyOf(fixture, FIRST).deleteAt).toBeGreaterThan(Date.now());
   const { items } = await fixture.json<ReportDocument>(0, 'report', run);

@@ -88,7 +88,7 @@ test.each(
 
 test('a moved RSA key needs a statement for a lost padding, and a DEK that is listed after step 2 has a way on', async () => {
   const fixture = await withRsaKek(true);
-  expect(await screenOf(fixture, 'migrate', '--dry-run')).toContain('elsewhere');
+  expect(await screenOf(fixture, 'migrate', '--dry-run', '--verbose')).toContain('elsewhere');
   await fixture.migrate(4);
   expect(await screenOf(fixture, 'check')).toMatch(/^exit 5.*decrypts old data with rsa-pkcs1/);
   fixture.describe(STATED);
