@@ -82,3 +82,11 @@ test('a key with two purposes gets their usages and losses as lists, and these a
   fixture.describe('keys: keys.xlsx\nescrow: spare\ninputs: { wrapping_bits: 2048 }');
   await fixture.migrate(0);
 });
+
+test('a key with the disposition destroy counts as one without a copy, also if another key has its material', async () => {
+  const fixture = await withAwkwardNames();
+  const decision = "{ keys: ['1-2'], disposition: destroy, decided-by: Security office, decision-reason: a duplicate }";
+  fixture.describe(`decisions: [${decision}]\ninputs: { wrapping_bits: 2048 }`);
+  await fixture.keyferry('migrate', '--yes');
+  expect((await fixture.json(0, 'overview')).sentence).toContain('The destruction of 1 key without a copy');
+});

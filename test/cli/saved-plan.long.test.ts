@@ -194,7 +194,7 @@ describe('the signatures of a plan', () => {
     expect([late.code, late.stdout]).toEqual([4, expect.stringContaining('expired')]);
     const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     fixture.write('admin2.pem', publicKey.export({ format: 'pem', type: 'spki' }));
-    expect((await fixture.migrate(4, 'friday.plan')).waitingFor[0]?.text).toContain('admin1 has signed');
+    expect((await fixture.migrate(2, 'friday.plan')).error?.message).toContain('too few of its approvers');
   });
 
   test('do not count for an approval that the playbook asks for itself', async () => {

@@ -30,7 +30,7 @@ export function acceptedLosses({ decisions, records }: AllRuns, { places }: Over
     const losses = [...words, ...(key.isDestroyed ? key.lacks : [])].map(meaningOf);
     if (own.some(({ kind, value }) => kind === 'elsewhere' && /^expendable\b/i.test(value)))
       losses.push('the loss of data that no list names');
-    if (key.discard !== undefined && key.arrival === null) losses.push('a destruction without a copy');
+    if (key.isDiscardedTwin) losses.push('a destruction without a copy');
     for (const loss of new Set(losses)) addTo(labels, loss, shownName(key.view));
   }
   const ofKeys = [...labels].map(

@@ -189,7 +189,7 @@ function keySentences(
 }
 
 function discardSentences(places: Places): readonly string[] {
-  const discards = places.keys.flatMap((key) => (key.arrival === null && key.discard) || []);
+  const discards = places.keys.flatMap((key) => (key.isDiscardedTwin && key.discard) || []);
   if (discards.length === 0) return [];
   const deciders = namesAndMore([...new Set(discards.map(({ by }) => by))], 3);
   return [`The destruction of ${keys(discards.length)} without a copy was decided by ${deciders}.`];
