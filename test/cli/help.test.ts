@@ -51,7 +51,10 @@ test.each([
   ['unwrap-key', [/an action of pkcs11, luna-classic, cloudhsm/, /an action of yubihsm/, /Required\./, /Outputs/]],
   ['target.unwrap-key', [/^unwrap-key, an action/]],
   ['file.write', [/^file\.write, an action of every playbook/, /path +Required/]],
-  ['lost-use', [/^lost-use, a finding/, /the copy on target cannot do all/, /You still need/, /check\.md#lost-key-usage$/m]],
+  [
+    'lost-use',
+    [/^lost-use, a finding/, /the copy on target cannot do all/, /You still need/, /check\.md#lost-key-usage$/m],
+  ],
   ['same', [/^same, a finding/, /You no longer need the old device/]],
 ])('help explains %s within 80 columns', async (name, patterns) => {
   const { code, stdout } = await keyferry(['help', name], 80);
