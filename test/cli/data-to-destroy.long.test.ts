@@ -34,7 +34,9 @@ const signed = preparedOnce(async () => {
   await add(fixture, 'notes', 'some notes');
   fixture.describe(decisions('destroy', ''));
   const { stdout, stderr } = await fixture.keyferry('migrate', '--yes');
-  expect((stdout + stderr).replaceAll(/\s+/g, ' ')).toContain('1 data object password no copy, and destroyed by retire');
+  expect((stdout + stderr).replaceAll(/\s+/g, ' ')).toContain(
+    '1 data object password no copy, and destroyed by retire',
+  );
   await fixture.retire(4, 2);
   fixture.describe(decisions('destroy'));
   await fixture.keyferry('retire', '--step', '2', '--yes');

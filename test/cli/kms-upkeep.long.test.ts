@@ -64,7 +64,9 @@ test('a new migrate enables a key that a rollback has disabled, but none that pe
   const [fixture, run] = await migrated(2);
   const { KeyId: other } = await describeKey(fixture, 'alias/keyferry/app-0002');
   await ask(fixture, 'DisableKey', { KeyId: other });
-  expect(await screenOf(fixture, 'rollback', run, '--yes')).toMatch(/only disabled for now.*Repeat the rollback after 20/s);
+  expect(await screenOf(fixture, 'rollback', run, '--yes')).toMatch(
+    /only disabled for now.*Repeat the rollback after 20/s,
+  );
   const { KeyId } = await describeKey(fixture, ALIAS);
   await fixture.keyferry('migrate', '--yes');
   expect(await describeKey(fixture, ALIAS)).toMatchObject({ KeyId, KeyState: 'Enabled' });

@@ -82,8 +82,10 @@ export function playbookInputs(): Declared {
 /** Reads the table of the manual, which is generated from the parser. */
 export function migrationFields(): Declared {
   const [fields = ''] = readShipped('docs/reference/migration-file.md').split('<!-- end of migration -->');
-  const rows = [...fields.matchAll(/^\| `([a-z0-9.-]+)` \|.*/gm)];
-  const namesIn = (chosen: typeof rows): Entries => ({ 'migration.yaml': chosen.map(([, name = '']) => name) });
+  const rows = [...fields.matchAll(/^\| ((?:`[a-z0-9.-]+`,? )+)\|.*/gm)];
+  const namesIn = (chosen: typeof rows): Entries => ({
+    'migration.yaml': chosen.flatMap(([, names = '']) => names.match(/[a-z0-9.-]+/g) ?? []),
+  });
   return { entries: namesIn(rows), required: namesIn(rows.filter(([row]) => row.includes('**Required.**'))) };
 }
 
