@@ -28,8 +28,8 @@ export const CAUSES = {
   'no-token-name': 'no other key can have the name of its copy or successor',
   'not-stated': 'no statement that it is unused is in force',
   'no-objection': 'no check of another computer objects',
-  reversible: 'it only loses a use, which a rollback enables again',
-  'switched-on-again': 'this rollback enables the uses of its source again',
+  reversible: 'it only loses a key usage, which a rollback enables again',
+  'switched-on-again': 'this rollback enables the key usages of its source again',
   'own-object': 'keyferry has created it for its own work',
 } as const;
 

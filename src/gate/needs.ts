@@ -117,7 +117,7 @@ export const NEEDS = {
     judge: listedUsage,
   }),
   uses: need({
-    title: 'uses, users and restrictions',
+    title: 'key usages, users and restrictions',
     blocks: [...WITH_SUBSTITUTE, 'rollback', 'clean-up'],
     warns: ['bare-switch-off'],
     isAboutCopy: true,

@@ -9,7 +9,8 @@ import { suggestion } from '../primitives/schema/nearest.ts';
 /** Throws `input-invalid` for an unknown word in `allow_lost` or `allow_weak`, which would otherwise allow nothing. */
 export function requireKnownWords(inputs: Readonly<Record<string, unknown>>): void {
   const loss = lossesIn(inputs.allow_lost).find((name) => !new RegExp(LOSSES_PATTERN).test(name));
-  if (loss !== undefined) throw unknownWord('allow_lost has no use or restriction', loss, [...LOSS_NAMES, 'user:NAME']);
+  if (loss !== undefined)
+    throw unknownWord('allow_lost has no key usage or restriction', loss, [...LOSS_NAMES, 'user:NAME']);
   const part = lossesIn(inputs.allow_weak).find((name) => !Object.hasOwn(WEAK_PARTS, name));
   if (part !== undefined) throw unknownWord('allow_weak has no mechanism', part, Object.keys(WEAK_PARTS));
 }

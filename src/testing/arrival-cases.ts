@@ -89,7 +89,7 @@ async function checkCopy(fixture: Fixture, key: KeyRef, sample: Sample): Promise
   same(
     gained.filter((use) => use !== 'verify' && !fixture.description.capabilities.hasNoUsageFlags),
     [],
-    'The new key must have no uses that its source lacks.',
+    'The new key must have no key usages that its source lacks.',
   );
   const isCompared = await checkFingerprints(fixture, key, sample);
   if (source.class !== 'private') return isCompared;

@@ -185,7 +185,7 @@ describe('mistakes', () => {
     ['keys: [web-0001], disposition: destory', 'knows no disposition destory'],
     ['keys: [web-0001], disposition: destroy, decided-by: Operations', 'destroy needs decision-reason'],
     ['keys: [web-0001], disposition: leave, decided-by: NAME, decision-reason: old', 'the placeholder "NAME"'],
-    ['keys: [web-0001], allow-lost: sing', 'knows no use or restriction sing'],
+    ['keys: [web-0001], allow-lost: sing', 'knows no key usage or restriction sing'],
     [`keys: [pay-0001], disposition: destroy, ${JUNK}`, 'has no row in the list of keys'],
   ])('%s is refused', async (entry, message) => {
     const fixture = await replaced();

@@ -9,7 +9,7 @@ import { sized } from '../support/runner/sizes.ts';
 const [MAX_LINES, COLUMNS] = [30, 100];
 
 /** Returns all that a terminal shows, without the values that differ between runs. */
-async function shown({ dir }, ...args) {
+async function shown({ dir }: MigrationFixture, ...args: string[]) {
   const { stdout } = await runCli(args, { cwd: dir, columns: COLUMNS, isOnScreen: true });
   expect(stdout.split('\n').filter((line) => line.length > COLUMNS)).toEqual([]);
   return `$ keyferry ${args.join(' ')}\n${stdout}`
@@ -22,11 +22,11 @@ async function shown({ dir }, ...args) {
 }
 
 /** The block to paste has an empty line above and below it. */
-const withoutBlock = (screen) => screen.replace(/(?<=(?:choose|fill it in):\n)\n[\s\S]*?\n\n/, '');
+const withoutBlock = (screen: string) => screen.replace(/(?<=(?:choose|fill it in):\n)\n[\s\S]*?\n\n/, '');
 
-const sentencesOf = (screen) => screen.replaceAll(/\n {4,}/g, ' ').match(/[A-Z][^.\n]{20,}\./g) ?? [];
+const sentencesOf = (screen: string) => screen.replaceAll(/\n {4,}/g, ' ').match(/[A-Z][^.\n]{20,}\./g) ?? [];
 
-const FAMILIES = [
+const FAMILIES: [prefix: string, count: number, type: string, team: string, locked?: string][] = [
   ['hr-records-', 18, 'aes-256', 'HR,pilot'],
   ['hr-archive-', 1, 'aes-256', 'HR,pilot', 'locked'],
   ['web-tls-', 3, 'ec-p256', 'Web,1'],
@@ -55,8 +55,8 @@ async function fiveTeams() {
 
 test('each screen of the five teams has at most 30 lines, and no sentence twice', async () => {
   const fixture = await fiveTeams();
-  const screens = [];
-  const show = async (...args) => screens.push(await shown(fixture, ...args));
+  const screens: string[] = [];
+  const show = async (...args: string[]) => screens.push(await shown(fixture, ...args));
   await show('migrate', '--dry-run');
   await show('migrate', '--wave', 'pilot', '-y');
   await show('migrate', '--wave', '1', '--dry-run');

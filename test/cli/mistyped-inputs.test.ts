@@ -11,7 +11,7 @@ async function withKey(to: string) {
 }
 
 test.each([
-  ['pkcs11', 'allow_lost=singn', /allow_lost has no use or restriction singn.*Did you mean sign\?/s],
+  ['pkcs11', 'allow_lost=singn', /allow_lost has no key usage or restriction singn.*Did you mean sign\?/s],
   ['pkcs11', 'allow_lost=Sign', /input allow_lost=Sign is not valid/],
   ['pkcs11', 'allow_weak=rsa-pkcs', /allow_weak has no mechanism rsa-pkcs.*Did you mean rsa-pkcs1\?/s],
   ['pkcs11', 'keep=privat', /input keep=privat is not valid/],

@@ -280,5 +280,7 @@ soakTest('check names the way on for a retired signer whose state directory is l
   fixture.describe(`${INPUTS}\n${trusting('ksk', 'wallet')}`);
   await fixture.retire(0, 1);
   rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
-  expect((await check(fixture, 5)).notes).toContainEqual(expect.stringMatching(/ksk, wallet.*enable the uses again/));
+  expect((await check(fixture, 5)).notes).toContainEqual(
+    expect.stringMatching(/ksk, wallet.*enable the key usages again/),
+  );
 });

@@ -108,7 +108,7 @@ test.each(
 });
 
 test.each([
-  ['', /^exit 5.*its copy on target has no use/],
+  ['', /^exit 5.*its copy on target has no key usage/],
   ['escrow: spare', /^exit 5.*cannot sign, although its copy on spare can/],
 ])('the copy of a key that was disabled in a lost state directory clears nothing (%s)', async (lines, says) => {
   const fixture = new MigrationFixture(['source', 'target', 'spare'].map((name) => simulated(name, 'pkcs11')).join(''));

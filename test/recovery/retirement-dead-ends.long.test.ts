@@ -85,7 +85,7 @@ describe('a key whose retirement has begun', () => {
     loseTarget(fixture);
     rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
     const { stdout } = await fixture.keyferry('migrate', '--yes');
-    expect(stdout).toMatch(/enable these uses again.*a second migration from spare/);
+    expect(stdout).toMatch(/enable these key usages again.*a second migration from spare/);
   });
 
   soakTest('loses the copy that was made without its uses', async () => {

@@ -151,7 +151,7 @@ const INSTEAD_OF_CLONING = /(?<=successors instead, add your inputs to this comm
 const ALLOWED_LOSSES =
   /(?<=allow[-_]lost: ")(?:(?:wrap|unwrap|modifiable|hmac|purpose),? ?)+(?=")|(?<=allow_lost=[\w,]*)modifiable/g;
 const GAINED_ENCRYPTION = /its\s+successor\s+on\s+\S+\s+can\s+encrypt,\s+which/;
-const FORGOTTEN_USES = /enable (these|the) uses again with the tools of the device/;
+const FORGOTTEN_USES = /enable (these|the) key usages again with the tools of the device/;
 const FORGOTTEN_ENCRYPTION = /no longer lets .*\) encrypt\b/;
 const ONLY_DECRYPTS = /[\w-]+(?=" on \S+ may not encrypt; allow that)/g;
 const WEAK_SUCCESSOR = /The successors of .*\) cannot encrypt\b/;

@@ -256,7 +256,8 @@ export function usageFor(
       : refuseRow(`the source key permits only ${sourceUsages.join(' or ')}`);
   if (first !== undefined && second === undefined) return derive(first);
   if (wish !== null && usages.includes(wish)) return derive(wish);
-  const why = first === undefined ? 'the source key has no permitted use' : 'the source key has more than one use';
+  const why =
+    first === undefined ? 'the source key has no permitted key usage' : 'the source key has more than one key usage';
   return noValue(`${why}, and a KMS key has one usage: say with usage: whether it is for ${usages.join(' or ')}`, {
     cause: 'lacks-usage',
     values: usages,

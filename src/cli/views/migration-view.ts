@@ -6,6 +6,7 @@ import { briefOf } from '../../operations/status/task-words.ts';
 import { isConverting } from '../../playbook/stages.ts';
 import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
+import { groupBy } from '../../primitives/lists-by-key.ts';
 import { LATER_EFFECTS } from '../../records/plans/effects.ts';
 import { obstacleSentences } from '../../records/plans/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../records/plans/work.ts';
@@ -199,12 +200,21 @@ function notesOf(
   isVerbose = false,
 ): readonly string[] {
   const copiesObjects = stages.some(({ stage }) => stage === 'objects');
-  const notes = working.flatMap((stage) =>
-    stage.isLater && !isConverting(stage.stage)
-      ? []
-      : [...(isVerbose ? stage : stage.notable).notes, ...(copiesObjects ? [] : stage.leftBehind)],
-  );
-  return [...new Set(notes)];
+  const known = working.filter(({ isLater, stage }) => !isLater || isConverting(stage));
+  const general = known.flatMap((stage) => [
+    ...(isVerbose ? stage.notes : stage.stageNotes),
+    ...(copiesObjects ? [] : stage.leftBehind),
+  ]);
+  // Several stages can say the same about their keys.
+  const parts = isVerbose ? [] : known.flatMap(({ keyNotes, noun }) => keyNotes.map((each) => ({ ...each, noun })));
+  const aboutItems = [...groupBy(parts, ({ note }) => note)].map(([note, all]) => {
+    const [many, names] = [
+      all.reduce((sum, each) => sum + each.count, 0),
+      all.flatMap((each) => each.names).slice(0, 3),
+    ];
+    return `${quantity(many, all[0]?.noun ?? 'key')} (${names.join(', ')}${many > names.length ? ', …' : ''}): ${note}`;
+  });
+  return [...new Set(general), ...aboutItems];
 }
 
 /** People read the notes once: in the plan that they confirm, or that they save and sign. */

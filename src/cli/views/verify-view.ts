@@ -185,7 +185,7 @@ const totalOf = ({ same, different, notCompared, replaced = 0 }: VerifiedCounts)
 function verdict(counts: VerifiedCounts, styles: Styles, noun: Noun): string {
   const { same, different, notCompared, replaced = 0, byRecord = 0 } = counts;
   if (different > 0) {
-    const faults = `are missing, differ from their sources, ${noun === 'key' ? 'have lost a use or restriction, ' : ''}or exist twice`;
+    const faults = `are missing, differ from their sources, ${noun === 'key' ? 'have lost a key usage or restriction, ' : ''}or exist twice`;
     return styles.red(`${count(different)} of ${quantity(totalOf(counts), noun)} ${faults}. Do not use them.`);
   }
   if (replaced > 0) {

@@ -35,7 +35,7 @@ import { type Arguments, block, note } from './action.ts';
 export const allowLost = optional({
   kind: 'string',
   pattern: LOSSES_PATTERN,
-  description: `Restrictions and abilities that the new key may lack, with commas between them: ${[...RESTRICTION_NAMES, HMAC_TYPE].join(', ')}. The names of uses are accepted, and affect only the gate`,
+  description: `Restrictions and abilities that the new key may lack, with commas between them: ${[...RESTRICTION_NAMES, HMAC_TYPE].join(', ')}. The names of key usages are accepted, and affect only the gate`,
 });
 
 export const allowedLosses = (text = ''): ReadonlySet<string> => new Set(lossesIn(text));

@@ -88,7 +88,7 @@ const STOPS: readonly Stop[] = [
 ];
 
 const UNKNOWN_USES =
-  'the uses of its type are unknown, so keyferry cannot disable them; retire it with the tool of the vendor';
+  'the key usages of its type are unknown, so keyferry cannot disable them; retire it with the tool of the vendor';
 
 function whyFixed({ isOnFixedDevice }: KeyRecord): string {
   const cause = isOnFixedDevice ? 'its device has switch-off: false' : 'CKA_MODIFIABLE is false';
@@ -141,7 +141,7 @@ function stopUsing<Connection extends ActingConnection>(
       const derives = attributes.derive === true && !uses.includes('derive');
       return [
         routineNote(`${inList(planned)} will be disabled`),
-        ...(isUnknown ? [note('may keep other uses, because keyferry does not know its type')] : []),
+        ...(isUnknown ? [note('may keep other key usages, because keyferry does not know its type')] : []),
         ...(derives ? [note('can still derive keys until stop-decrypting')] : []),
       ];
     },

@@ -89,7 +89,7 @@ function usualReason(
   if (!isUse(attribute)) return `On ${device}, the value of an exportable key can be read`;
   if (effect === 'none') return 'This use makes no difference for such a key';
   if (usage !== undefined) return `A KMS key has one usage for ever, in this case ${usage}`;
-  return `On ${device}, the type of a key decides its uses`;
+  return `On ${device}, the type of a key decides its key usages`;
 }
 
 /** Applications notice these traits of a public key or a certificate. The others are hints, or protect nothing. */

@@ -8,6 +8,8 @@ export interface CountedNote {
   readonly sentence: string;
   readonly note: string;
   readonly count: number;
+  /** The first of these keys. */
+  readonly names: readonly string[];
 }
 
 export class KeyNotes {
@@ -37,13 +39,18 @@ export class KeyNotes {
         sentence: `${amount} (${labels.join(', ')}${count > labels.length ? ', …' : ''}): ${note}`,
         note,
         count,
+        names: labels,
       };
     });
   }
 
+  /** Has a sentence if `counted` leaves notes out. */
+  get rest(): readonly string[] {
+    const more = this.#groups.size - MAX_NOTES;
+    return more <= 0 ? [] : [`Notes that are not shown here: ${more}. The plan lists them all.`];
+  }
+
   get sentences(): readonly string[] {
-    const sentences = this.counted.map(({ sentence }) => sentence);
-    const more = this.#groups.size - sentences.length;
-    return more === 0 ? sentences : [...sentences, `Notes that are not shown here: ${more}. The plan lists them all.`];
+    return [...this.counted.map(({ sentence }) => sentence), ...this.rest];
   }
 }

@@ -71,7 +71,7 @@ const importPublicKey = <Store extends KeyStore>(source: KeySource<Store>): Stor
 function usesNote({ attributes }: StoredKey, further: readonly Usage[] = []): readonly string[] {
   if (further.length === 0) return [];
   const [usual, more] = [usesIn(attributes).join(' and '), further.join(' and ')];
-  return [`its source names no uses, so its copy may ${usual}, and on a PKCS#11 device also ${more}`];
+  return [`its source names no key usages, so its copy may ${usual}, and on a PKCS#11 device also ${more}`];
 }
 
 function wrapKey<Store extends KeyStore>(source: KeySource<Store>): StoreAction<Store> {

@@ -84,7 +84,7 @@ function ofUncomparedKey(key: KeyAtRisk): Answer {
 
 const OUTDATED_DIRECTORY =
   'no run in this state directory has disabled it, so the directory may be outdated and lack the list of its files; ' +
-  'use the current directory, or give the list to reencrypt-data; if no list exists, enable the uses again with ' +
+  'use the current directory, or give the list to reencrypt-data; if no list exists, enable the key usages again with ' +
   'the tools of the device and repeat steps 1 and 2, or say so with --override in a single playbook';
 
 function ofReplacedKey(key: KeyAtRisk): Answer {

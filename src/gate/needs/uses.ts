@@ -36,7 +36,7 @@ async function usesOfSubstitute(key: KeyAtRisk): Promise<Answer> {
   if (!FINDINGS[substitute.finding].mayGo) return open(substitute.finding, substitute.reason, substitute.cause);
   const kept = await copy.uses();
   if (kept.state === 'unknown')
-    return withoutFact(key, copy, kept, { fact: `the uses of a ${noun}`, finding: 'unconfirmed' });
+    return withoutFact(key, copy, kept, { fact: `the key usages of a ${noun}`, finding: 'unconfirmed' });
 
   const { waived = [], taken = [] } = substitute;
   const doubt = noun === 'copy' ? await forgottenUses(key, copy, usesIn(kept.value.attributes), waived) : undefined;
@@ -83,8 +83,8 @@ async function forgottenUses(
   if (key.kind !== 'check' && old.entry?.decision !== undefined) return met(stays.decision(old.entry.decision));
   return open(
     'no-use',
-    `its copy ${copy.place} has no use, and the old key may have been disabled before it was copied; ` +
-      'enable the uses of the copy with the tool of its device, or leave the key behind if nobody needs it',
+    `its copy ${copy.place} has no key usage, and the old key may have been disabled before it was copied; ` +
+      'enable the key usages of the copy with the tool of its device, or leave the key behind if nobody needs it',
   );
 }
 
@@ -106,7 +106,8 @@ function usesOfSource({ context, stays, question, source }: CopyAtRisk): Answer 
       'lost-use',
       `its source key is stated to be unused, so applications need the copy; withdraw that statement first: keyferry rollback ${retirement.by.run}`,
     );
-  if (lost.length === 0) return met(stays.seen(context.indexOf(question.device).bound, 'its source with all uses'));
+  if (lost.length === 0)
+    return met(stays.seen(context.indexOf(question.device).bound, 'its source with all key usages'));
   const fact = `its source key can no longer ${lost.join(', ')}`;
   if (!question.isRollback) return open('lost-use', `${fact}, so applications may depend on it`);
   const { decryption, encryption } = context.ledger.find(question.planned) ?? {};

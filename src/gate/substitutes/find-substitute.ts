@@ -176,7 +176,7 @@ function together(earlier: FoundCopy | undefined, next: FoundCopy): FoundCopy {
     finding,
     lost: undefined,
     isShared: true,
-    reason: `its copies on ${names} have all its uses between them`,
+    reason: `its copies on ${names} have all its key usages between them`,
   };
 }
 
@@ -424,7 +424,7 @@ async function successorOn(index: DeviceIndex, search: SubstituteSearch, known: 
   const main = (await essentialUses(old.record, old.uses, described)).slice(0, 1);
   const weakness = weaknessOf(successor, onlyUses(old.record, main), { differs: known.by.differs });
   if (weakness !== null || usesIn(successor.attributes).length === 0)
-    return noSubstitute('lost-successor', `its successor on ${name} ${weakness?.reason ?? 'has no use left'}`);
+    return noSubstitute('lost-successor', `its successor on ${name} ${weakness?.reason ?? 'has no key usage left'}`);
   const users = await usersWithout(search, described);
   const expected = search.ignoresUsers
     ? onlyUses(old.record, old.uses)

@@ -34,5 +34,5 @@ function whySwitchedOff({ ledger }: GateContext, record: KeyRecord): string | nu
   const { decryption, encryption, uses = [] } = ledger.find(record) ?? {};
   const runs = switchingRuns(decryption, encryption);
   if (runs.length === 0 || uses.every((use) => record.attributes[use] === true)) return null;
-  return `a successor would lack the uses that the retirement has disabled; enable them again first: ${rollbacksOf(runs)}`;
+  return `a successor would lack the key usages that the retirement has disabled; enable them again first: ${rollbacksOf(runs)}`;
 }

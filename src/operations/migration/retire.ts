@@ -133,6 +133,7 @@ async function takeStep(
 const withNotes = (plan: StageDocument, notes: readonly string[]): StageDocument => ({
   ...plan,
   notes: [...plan.notes, ...notes],
+  stageNotes: [...plan.stageNotes, ...notes],
   notable: { ...plan.notable, notes: [...plan.notable.notes, ...notes] },
 });
 

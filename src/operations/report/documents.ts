@@ -511,6 +511,15 @@ export interface StageDocument {
   readonly cannotBeUndone: readonly string[];
   /** The `differences` and `notes` that a screen shows without `--verbose`. */
   readonly notable: { readonly differences: readonly string[]; readonly notes: readonly string[] };
+  /** The parts of those `notable.notes` that sum up one note about several items. */
+  readonly keyNotes: readonly {
+    readonly sentence: string;
+    readonly note: string;
+    readonly count: number;
+    readonly names: readonly string[];
+  }[];
+  /** The other `notable.notes`. */
+  readonly stageNotes: readonly string[];
   /** The number of public keys in `summary.move`. */
   readonly publicKeys: number;
   /** The number of keys in `summary.move` that cannot be disabled. Absent if there are none. */

@@ -199,7 +199,7 @@ function requirePlanDevices(
   if (moved === undefined || purpose === 'cancel') return;
   const way =
     purpose === 'rollback'
-      ? 'Undo its work by hand. For a retirement, enable the uses again with the tools of the device, and run keyferry check. End the run first'
+      ? 'Undo its work by hand. For a retirement, enable the key usages again with the tools of the device, and run keyferry check. End the run first'
       : 'Start its work again, after you have ended it';
   throw new KeyferryError(
     'plan-devices',

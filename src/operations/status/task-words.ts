@@ -69,7 +69,7 @@ const WORDS: Readonly<Record<TaskKind, Words>> = {
   successor: (task, migration) =>
     `"${migration.to.name}" cannot take ${which(task, 'exportable key')}, but can generate successors, which have new material. Allow that with ${task.values.map((name) => (name === 'type' ? 'the input "type"' : 'the disposition "replace"')).join(' and ')}, or give ${them(task)} the disposition "leave".`,
   usage: (task) =>
-    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one, and write it under kms-usage. You must then accept the loss of the other uses with allow-lost.`,
+    `Choose one usage for ${which(task, 'key')}, because a KMS key has only one, and write it under kms-usage. You must then accept the loss of the other key usages with allow-lost.`,
   hash: (task) =>
     `Name the hash that the applications use with ${which(task, 'HMAC key')} under hmac-hash. A KMS key has one hash for ever.`,
   domains: (task) =>

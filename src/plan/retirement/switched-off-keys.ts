@@ -116,7 +116,7 @@ export function weakBackupWarnings(playbook: Playbook, items: readonly PlanItem[
   });
   if (names.length === 0) return [];
   return [
-    `${count(names.length)} of these keys can decrypt but not encrypt, and a restored key has the same uses: ${names.join(', ')}; if a retirement has disabled encryption, enable it and back up again`,
+    `${count(names.length)} of these keys can decrypt but not encrypt, and a restored key has the same key usages: ${names.join(', ')}; if a retirement has disabled encryption, enable it and back up again`,
   ];
 }
 
@@ -135,6 +135,6 @@ export function switchedOffWarnings({ each, items }: PlannedWork, ledger: Ledger
   if (labels.length === 0) return [];
   const uses = USAGE_ATTRIBUTES.filter((use) => lacking.has(use)).join(', ');
   return [
-    `the retirement has disabled ${uses} on ${count(labels.length)} of these keys (${firstNames(labels, NAMED)}), and a copy gets only the uses that are on; to copy all uses, roll back the retirement first`,
+    `the retirement has disabled ${uses} on ${count(labels.length)} of these keys (${firstNames(labels, NAMED)}), and a copy gets only the key usages that are on; to copy all key usages, roll back the retirement first`,
   ];
 }

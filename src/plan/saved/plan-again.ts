@@ -192,7 +192,7 @@ function whyMissing({ source }: PlanItem, namesake: KeyRecord | undefined, { eac
   if (source.kind === 'file')
     return source.row === undefined ? 'the file no longer exists' : 'the manifest no longer lists it';
   if (namesake === undefined) return 'it is no longer on the device';
-  return keyDifference(source.record, namesake, each) ?? 'it has lost the uses by which keyferry recognises it';
+  return keyDifference(source.record, namesake, each) ?? 'it has lost the key usages by which keyferry recognises it';
 }
 
 /** Returns what is left of a stored plan, to show it. The run itself gets the plan as it was reviewed. */

@@ -58,10 +58,10 @@ const KINDS = {
     input: 'unused',
   },
   'allow-lost': {
-    description: 'the uses and restrictions that the new keys may lack, with commas between them',
+    description: 'the key usages and restrictions that the new keys may lack, with commas between them',
     read: (text) => (unknownLoss(text) === undefined ? lossesIn(text).join(',') : undefined),
     mistake: (text) => ({
-      problem: `keyferry knows no use or restriction ${unknownLoss(text)}`,
+      problem: `keyferry knows no key usage or restriction ${unknownLoss(text)}`,
       hint: `choose among: ${LOSS_NAMES.join(', ')}, user:NAME`,
     }),
     input: 'allow_lost',

@@ -49,7 +49,7 @@ export function whyUnrecognised(ledger: Ledger, key: Locator): string | null {
   if (entry === undefined) return null;
   const { locator } = entry;
   const runs = switchingRuns(entry.decryption, entry.encryption);
-  const byHand = 'enable its uses again with the tool of its device';
+  const byHand = 'enable its key usages again with the tool of its device';
   if (locator.serial !== key.serial)
     return `it may be the ${inWords(locator)} of the device with the serial number ${locator.serial}, but it cannot prove that; if this is a restored device, ${byHand}; otherwise give the device a name of its own in the devices file`;
   const proof = runs.length === 0 ? byHand : `let it give its proof with: ${rollbacksOf(runs)}`;

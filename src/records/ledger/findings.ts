@@ -72,10 +72,10 @@ const TABLE = {
     isDecidable: true,
     task: 'uses',
   },
-  'no-use': { ...FAULT, words: 'the copy on NEW has no use', isDecidable: true, task: 'decision' },
+  'no-use': { ...FAULT, words: 'the copy on NEW has no key usage', isDecidable: true, task: 'decision' },
   'lost-public-key': {
     ...FAULT,
-    words: 'on NEW, but its public key is missing or lacks a use',
+    words: 'on NEW, but its public key is missing or lacks a key usage',
     isDecidable: true,
     advice: 'none',
     task: 'decision',

@@ -7,8 +7,6 @@ import { groupBy } from '../../primitives/lists-by-key.ts';
 import { namesOfKeys } from './lost-uses.ts';
 import type { CountedDifference, PlanHead } from './model.ts';
 
-export const DIFF_TITLE = 'The new objects differ from the old ones:';
-
 /** Earlier releases recorded only what a copy lacks. */
 export const effectOf = (difference: CountedDifference): DifferenceEffect =>
   difference.effect ?? (isOfEveryImport(difference) ? 'none' : 'can-do-less');

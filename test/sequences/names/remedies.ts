@@ -32,7 +32,7 @@ interface Complaint extends Scene {
 type Remedy<Subject> = readonly [words: RegExp, act: (subject: Subject, match: RegExpExecArray) => string | null];
 
 const ROLLBACK = /keyferry (?:rollback|cancel) \d{8}-\d{6}-[0-9a-f]{6}/;
-const BY_VENDOR = /enable the uses again with the tools of the device/;
+const BY_VENDOR = /enable the key usages again with the tools of the device/;
 const RETRY = /(?<=finish it with: )keyferry retry \d{8}-\d{6}-[0-9a-f]{6}/;
 const ADOPTION = /adopt that key with: (keyferry run .*?prefix=(\S+))/g;
 
@@ -75,7 +75,7 @@ const FOR_KEYS: readonly Remedy<Complaint>[] = [
   [/the (label|id) that its applications were given finds another key/, settleGivenName],
   [/new-label|column new-id/, chooseName],
   [/rename (?:that key|one of them)/, renameRivals],
-  [/enable (?:these|the|its) uses again|let it sign \(CKA_SIGN\) with the tool/, switchOnAgain],
+  [/enable (?:these|the|its) key usages again|let it sign \(CKA_SIGN\) with the tool/, switchOnAgain],
 ];
 
 /** Returns false if the screen has asked for nothing that the operator can do. */

@@ -90,7 +90,7 @@ export function successorSpec(
   const nearest = old.record?.rights === undefined ? NEAREST_USE : {};
   if (!uses.some((use) => attributes[nearest[use] ?? use] === true))
     return noValue(
-      `a KMS key of the spec ${spec} for ${usage} would have none of its uses (${uses.join(', ') || 'none'})`,
+      `a KMS key of the spec ${spec} for ${usage} would have none of its key usages (${uses.join(', ') || 'none'})`,
     );
   const { type, bits } = specModel(spec, region);
   const described = { ...wanted, type, bits, attributes };

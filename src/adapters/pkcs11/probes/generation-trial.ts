@@ -61,7 +61,9 @@ export async function generationFindings(token: Token, generation: Generation): 
   const result = await RESULTS.get(token, JSON.stringify(own), () => trial(token, { ...generation, templates: own }));
   if (result === 'not-tried') return [untried('generates no such session objects')];
   if (result === 'works') return [];
-  const refused = result.call.startsWith('C_Generate') ? `generate ${words} for these uses` : `read or use ${words}`;
+  const refused = result.call.startsWith('C_Generate')
+    ? `generate ${words} for these key usages`
+    : `read or use ${words}`;
   return [block(`${name} refuses to ${refused} (${result.call}); ${wayOn}`)];
 }
 

@@ -67,7 +67,7 @@ function requestFor(hsm: YubiHsm, args: Args): ObjectRequest {
     throw hsm.fail('argument-invalid', `how long the ${what} is, or on which curve, is not known.`, { hint });
   }
   if (capabilities === null) {
-    const hint = 'Set its uses with "capabilities" or "attributes".';
+    const hint = 'Set its key usages with "capabilities" or "attributes".';
     throw hsm.fail('argument-invalid', `the permitted uses of the ${what} are not known.`, { hint });
   }
   return { ...rest, algorithm, capabilities };

@@ -102,7 +102,7 @@ export function successorObject(hsm: YubiHsm, args: Replaced, wanted: Described 
   const described = { ...kindOf(kind), attributes };
   const uses = usesIn(wanted.attributes).filter((use) => !impossibleUses(described).includes(use));
   if (!uses.some((use) => attributes[use] === true))
-    return `its successor on a YubiHSM would have none of its uses (${uses.join(', ') || 'none'}); ${BY_HAND}`;
+    return `its successor on a YubiHSM would have none of its key usages (${uses.join(', ') || 'none'}); ${BY_HAND}`;
   const notes = [
     id === undefined && `its successor gets a free id, because the ids of a YubiHSM have four hex digits`,
     domains !== old?.domains && `its successor is in domain ${domainsText(domains)}`,

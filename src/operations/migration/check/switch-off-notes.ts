@@ -20,7 +20,7 @@ import { checkRow } from './check-report.ts';
 function escrowAdvice(serial: string, ledger: Ledger): string {
   const [name] = ledger.choicesOf(serial).flatMap(({ escrow }) => escrow ?? []);
   if (name === undefined) return '';
-  return ` If the escrow device ${name} has the keys with these uses, you can instead run only the rollback, and then a second migration from ${name}.`;
+  return ` If the escrow device ${name} has the keys with these key usages, you can instead run only the rollback, and then a second migration from ${name}.`;
 }
 
 /** Names the rollbacks for keys that are needed again after their retirement has begun. */
@@ -41,7 +41,7 @@ export function wayBackNotes({ head, objects }: CheckedDevice, ledger: Ledger): 
   if (labels.length === 0) return [];
   const which = `${keys(labels.length)} (${firstNames(labels, 3)})`;
   return [
-    `The retirement has disabled uses of ${which} that the migration needs again. To copy such a key with all its uses, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
+    `The retirement has disabled key usages of ${which} that the migration needs again. To copy such a key with all its key usages, or to re-encrypt its files, first run: ${rollbacksOf(runsOf(ways))}`,
   ];
 }
 
@@ -63,7 +63,7 @@ export function forgottenRetirementNotes({ head, objects }: CheckedDevice, ledge
   }
   if (labels.length === 0) return [];
   return [
-    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. If there was one, use its state directory. If that is lost, enable the uses again with the tools of the device, and run keyferry migrate, which says how to adopt any successors.`,
+    `${head.device.name} allows no use of ${keys(labels.length)} (${firstNames(labels, 3)}), and this state directory knows no retirement. If there was one, use its state directory. If that is lost, enable the key usages again with the tools of the device, and run keyferry migrate, which says how to adopt any successors.`,
   ];
 }
 
@@ -85,7 +85,7 @@ export function forgottenUsesNotes({ head, objects }: CheckedDevice, ledger: Led
   }
   if (labels.length === 0) return [];
   return [
-    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has disabled that. The copies lack the same uses. To get complete copies, enable these uses again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.${escrowAdvice(head.device.serial, ledger)}`,
+    `${head.device.name} no longer lets ${keys(labels.length)} (${firstNames(labels, 3)}) ${[...uses].join(', ')}, and no run in this state directory has disabled that. The copies lack the same key usages. To get complete copies, enable these key usages again with the tools of the device, then run ${rollbacksOf([...runs])}, and migrate again.${escrowAdvice(head.device.serial, ledger)}`,
   ];
 }
 
@@ -103,6 +103,6 @@ export function weakSuccessorNotes({ head, objects }: CheckedDevice, ledger: Led
   }
   if (labels.length === 0) return [];
   return [
-    `The successors of ${keys(labels.length)} (${firstNames(labels, 3)}) cannot ${[...uses].join(', ')}. The old keys on ${head.device.name} have lost these uses too, and no run in this state directory has disabled them. If applications need them, allow them for the successors with the tools of the new device, and check again.`,
+    `The successors of ${keys(labels.length)} (${firstNames(labels, 3)}) cannot ${[...uses].join(', ')}. The old keys on ${head.device.name} have lost these key usages too, and no run in this state directory has disabled them. If applications need them, allow them for the successors with the tools of the new device, and check again.`,
   ];
 }

@@ -323,6 +323,8 @@ export function stageDocument(
     notes: [...first, ...notes.sentences],
     cannotBeUndone: finalSentences(head),
     notable: { differences: notableDifferences(head), notes: [...first, ...notable.sentences] },
+    keyNotes: notable.counted,
+    stageNotes: [...first, ...notable.rest],
     publicKeys: moving.filter(({ source }) => source.kind === 'key' && source.record.class === 'public').length,
     ...(head.workingKeys && { workingKeys: head.workingKeys.count }),
     leftBehind: (head.warningCauses ?? []).flatMap((cause) => (cause.code === 'left-behind' ? cause.objects : [])),

@@ -192,7 +192,7 @@ function replacement(record: KeyRecord, why: string, certificates: number): Choi
   if (isUnknown(record)) return choice('decide', 'keyferry does not know this kind of key');
   const isCipher = record.class === 'secret' && (decrypt || unwrap);
   if (hasUnknownUses(record) && !isCipher)
-    return choice('decide', 'its uses are unknown, so data may depend on it: ask its owner who needs it');
+    return choice('decide', 'its key usages are unknown, so data may depend on it: ask its owner who needs it');
   if (record.class === 'private' && (sign || certificates > 0)) {
     const many = certificates === 1 ? 'its certificate' : `its ${certificates} certificates`;
     const also = decrypt || unwrap ? ', and data that was encrypted for it has to be re-encrypted' : '';

@@ -97,7 +97,7 @@ export function packageProblem(target: CloudTarget): string | null {
   if (cloud.uses(target).length > 0) return null;
   const uses = sourceUses(target);
   return uses.length === 0
-    ? `the key may not be used for anything, and ${cloud.title} imports no key without a use`
+    ? `the key may not be used for anything, and ${cloud.title} imports no key without a key usage`
     : `the key may only ${inWords(uses)}, which ${kind} keys cannot do in ${cloud.title}`;
 }
 

@@ -139,11 +139,11 @@ describe('create-key', () => {
     await device.close();
   });
 
-  it('uses the given usage only if the source key has more than one use', async () => {
+  it('uses the given usage only if the source key has more than one key usage', async () => {
     const { device: planner } = await openStubbedKms();
     const both = sourceKey({ type: 'rsa', class: 'private', bits: 2048, attributes: { sign: true, decrypt: true } });
     expect(await findings(planner, { like: both, 'usage-if-unclear': 'none' })).toEqual([
-      expect.stringMatching(/^block: the source key has more than one use.* say with usage: /),
+      expect.stringMatching(/^block: the source key has more than one key usage.* say with usage: /),
     ]);
     await planner.close();
     for (const [like, wish, usage] of [

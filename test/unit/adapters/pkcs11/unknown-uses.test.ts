@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { type UsageSwitch, usageActions } from '../../../../src/device/kit/usage-actions.ts';
 
 test.for([
-  ['ml-kem', 'block', 'the uses of its type are unknown'],
+  ['ml-kem', 'block', 'the key usages of its type are unknown'],
   ['ed25519', 'duplicate', 'already off'],
 ] as const)('stop-decrypting with a %s key that shows no use', async ([algorithm, level, reason]) => {
   const stop = usageActions({} as UsageSwitch<never>).find(({ spec }) => spec.name === 'stop-decrypting');

@@ -138,7 +138,7 @@ test('the diff has one sentence for each group of keys, with the gains first', (
   const copy = { device: 'account', attributes: { decrypt: true, extractable: false } };
   for (const key of [plain, plain, open]) counter.add(foreignDifferences(key, copy), key.label);
   expect(differenceSentences(counter.counted)).toEqual([
-    '1 key (open) can do more: decrypt false -> true. On account, the type of a key decides its uses.',
+    '1 key (open) can do more: decrypt false -> true. On account, the type of a key decides its key usages.',
     '3 keys (plain, plain, open) can do less: extractable true -> false. Nobody can ever export the new key.',
     '2 keys can do the same: local true -> false. The new device records that it has not generated the key itself.',
     '1 key can do the same: private false -> true. Applications see the new key only after a login.',

@@ -121,7 +121,9 @@ const cannotChange = (token: Token): string => `${token.name} cannot change attr
 /** PKCS#11 lets a device refuse to enable a use again. */
 async function finalityOf(token: Token, { name, value }: Partial<ChangeArguments>): Promise<readonly Finding[]> {
   if (name === undefined || useOf({ name }) === undefined || value !== false) return [];
-  const refusal = await token.guard('reading', 'test whether a use can be enabled', () => refusalToRestore(token));
+  const refusal = await token.guard('reading', 'test whether a key usage can be enabled', () =>
+    refusalToRestore(token),
+  );
   if (refusal === null) return [];
   const whyFinal = `${token.name} has refused to enable a use of a throw-away key again (${refusal})`;
   return [{ level: 'note', reason: '', whyFinal }];

@@ -18,7 +18,7 @@ test.for(['ml-kem', 'ckk-0x80000001'])('the uses of a key of the type %s are unk
   for (const attributes of [{}, { sign: true }, { derive: true }])
     expect(surveyed(algorithm, attributes)).toMatchObject({
       route: 'decide',
-      reason: expect.stringContaining('its uses are unknown'),
+      reason: expect.stringContaining('its key usages are unknown'),
     });
 });
 
