@@ -1,6 +1,6 @@
 /**
- * The generated parts of docs/reference/playbook-language.md: the fields of a playbook, and the names that expressions can
- * use.
+ * The generated parts of docs/reference/playbook-language.md: the fields of a playbook, and the names that expressions
+ * can use.
  */
 
 import { CONTRACTS } from '../../src/device/kit/contracts.ts';

@@ -1,6 +1,7 @@
 /**
- * docs/reference/mechanisms.md: every source by every target by key type. test/integration/migration/routes.long.test.ts
- * runs each cell on simulated devices, and fails if this table says something else.
+ * docs/reference/mechanisms.md: every source by every target by key type.
+ * test/integration/migration/routes.long.test.ts runs each cell on simulated devices, and fails if this table says
+ * something else.
  */
 import type { GeneratedFile } from './error-docs.ts';
 import { withGeneratedParts } from './generated-parts.ts';

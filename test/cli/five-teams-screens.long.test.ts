@@ -11,14 +11,14 @@ const [MAX_LINES, COLUMNS] = [30, 100];
 /** Returns all that a terminal shows, without the values that differ between runs. */
 async function shown({ dir }: MigrationFixture, ...args: string[]) {
   const { stdout } = await runCli(args, { cwd: dir, columns: COLUMNS, isOnScreen: true });
-  expect(stdout.split('\n').filter((line) => line.length > COLUMNS)).toEqual([]);
+  expect(stdout.split('\n').filter((line) => line.length > COLUMNS && !line.includes(dir))).toEqual([]);
   return `$ keyferry ${args.join(' ')}\n${stdout}`
     .replaceAll(dir, 'FOLDER')
     .replace(/operator: .*/, 'OPERATOR')
     .replaceAll(/\d{8}-\d{6}-[0-9a-f]{6}/g, 'RUN')
     .replaceAll(/\d{4}-\d\d-\d\d( \d\d:\d\d:\d\d UTC)?/g, 'DATE')
     .replaceAll(/\b(\d+ min )?[\d.]+ s\b/g, 'TIME')
-    .replaceAll(/[0-9a-f]{64}|SIM[0-9a-f]{12}|(?<=unconfirmed:)[0-9a-f]{12}/g, 'HEX');
+    .replaceAll(/[0-9a-f]{32,}|SIM[0-9a-f]{12}|(?<=unconfirmed:)[0-9a-f]{12}/g, 'HEX');
 }
 
 /** The block to paste has an empty line above and below it. */

@@ -125,7 +125,7 @@ test('the plan blocks what a YubiHSM cannot have, and names a way on', async () 
   expect(Object.values(found).filter((reason) => reason === null)).toEqual([]);
   expect(found).toMatchObject({
     des: expect.stringContaining('use -i type=aes-256'),
-    kek: expect.stringMatching(/none of its uses \(wrap, unwrap\).*under "leave"/),
+    kek: expect.stringMatching(/none of its key usages \(wrap, unwrap\).*under "leave"/),
     twin: expect.stringMatching(/only by its label.*new-id/),
     taken: expect.stringMatching(/symmetric-key 0x0100 "stranger".*new-id/),
     weak: expect.stringContaining('cannot be adopted, because it cannot encrypt'),

@@ -1,4 +1,7 @@
-/** Runs the commands of the manual that install, change or measure keyferry. They need the npm registry, and many minutes. */
+/**
+ * Runs the commands of the manual that install, change or measure keyferry. They need the npm registry, and many
+ * minutes.
+ */
 import { expect, test } from 'vitest';
 import { REPOSITORY } from '../support/cli/built-cli.ts';
 import { OWN_LOCK_FOLDER } from '../support/runner/lock-folder.ts';

@@ -41,8 +41,7 @@ export const CAPABILITIES_SHAPE: ObjectShape = {
     }),
     'switch-off': optional({
       kind: 'boolean',
-      description:
-        'false: the device refuses to disable its keys. By default, keyferry tries that with a session key',
+      description: 'false: the device refuses to disable its keys. By default, keyferry tries that with a session key',
     }),
     'use-limited-keys': optional({
       kind: 'boolean',

@@ -140,10 +140,7 @@ function itemGroups({ head, items }: Plan, noun: string, styles: Styles): readon
   const having = (action: PlanItem['action']): readonly PlanItem[] => items.filter((item) => item.action === action);
   const moving = having('move');
   const renamed = moving.filter(({ source }) => source.kind === 'key' && source.newName).length;
-  const details = [
-    ...Object.keys(head.mechanisms ?? {}),
-    ...(renamed === 0 ? [] : [`${count(renamed)} renamed`]),
-  ];
+  const details = [...Object.keys(head.mechanisms ?? {}), ...(renamed === 0 ? [] : [`${count(renamed)} renamed`])];
   const work = { title: verbsOf(head).ask.toLowerCase(), noun, count: moving.length, remark: details.join(', ') };
   const skipped = asksForAll(head) ? { title: 'missing', paint: styles.red } : { title: 'skip' };
   return [

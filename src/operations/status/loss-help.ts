@@ -34,7 +34,8 @@ const WORDS: Readonly<Record<LossName | `${LossPrefix}:`, LossHelp>> = {
   },
   purpose: {
     risk: 'The new key can do something that its old key refuses, such as decrypt, be exported, or sign any message.',
-    remedy: 'Choose a PKCS#11 device, which can withhold each key usage, or limit the callers in the policy of the service.',
+    remedy:
+      'Choose a PKCS#11 device, which can withhold each key usage, or limit the callers in the policy of the service.',
   },
   readable: {
     risk: 'An application that reads the value of the key fails, and nobody can make the copy readable later.',

@@ -21,9 +21,7 @@ test('a successor has the settings of its key, also later ones, and a disabled k
   fixture.describe(stated);
   expect((await fixture.keyferry('keys', 'source')).stdout).toMatch(/Same text +alias\/orders/);
 
-  expect((await fixture.keyferry('migrate', '--yes', '--cut-over')).stdout).toMatch(
-    /alias\/exports +it is out of use/,
-  );
+  expect((await fixture.keyferry('migrate', '--yes', '--cut-over')).stdout).toMatch(/alias\/exports +it is out of use/);
   expect((await next.ask<{ Keys: unknown[] }>('ListKeys')).Keys).toHaveLength(1);
   const { KeyMetadata: successor } = await next.ask<Described>('DescribeKey', { KeyId: 'alias/orders' });
   expect(successor).toMatchObject({ MultiRegion: true, Description: 'Same text' });
@@ -52,6 +50,6 @@ test('a key of a YubiHSM that only exports and imports objects gets no KMS key',
   await prepareYubiHsm(fixture, [
     ['generate-wrap-key', { id: 0x20, label: 'backup', algorithm: 'aes256-ccm-wrap', can, delegates: ['sign-ecdsa'] }],
   ]);
-  expect((await fixture.keyferry('migrate', '--yes')).stdout).toMatch(/none of its uses.*disposition "leave"/s);
+  expect((await fixture.keyferry('migrate', '--yes')).stdout).toMatch(/none of its key usages.*disposition "leave"/s);
   expect(await target.ask('ListKeys')).toMatchObject({ Keys: [] });
 });

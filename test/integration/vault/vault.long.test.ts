@@ -260,7 +260,12 @@ describe('from Vault to Vault', () => {
     for (const mount of ['old', 'transit'])
       for (const type of ['aes256-gcm96', 'ed25519'])
         await server.call('POST', `${mount}/keys/h-${type}`, { type, derived: true });
-    const { stdout } = await new Fixture({ source: OLD, target: VAULT }).keyferry('check', 'source', 'target', '--verbose');
+    const { stdout } = await new Fixture({ source: OLD, target: VAULT }).keyferry(
+      'check',
+      'source',
+      'target',
+      '--verbose',
+    );
     expect(stdout.match(/^h-.*other material/gm)).toHaveLength(2);
   });
 

@@ -100,7 +100,7 @@ describe('a successor', () => {
       'only the wrap of a YubiHSM',
       { attributes: { wrap: true, unwrap: true }, rights: '3000' },
       [],
-      /none of its uses/,
+      /none of its key usages/,
     ],
   ])('of a key with %s', async (_name, fields, lost, block) => {
     const { device } = await openStubbedKms();
