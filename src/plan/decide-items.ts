@@ -257,7 +257,7 @@ function addWayBack(draft: Draft, { gate, playbook }: PreviewContext): void {
     const firstSteps = isConverting ? [] : runsAgainstEncryption(gate.ledger, { locator });
     const runs = [...new Set([...runsAgainstDecryption(gate.ledger, { locator }), ...firstSteps])];
     if (runs.length === 0) continue;
-    addOnce(reasons, `the old key is retired; enable it again first: ${rollbacksOf(runs)}`);
+    addOnce(reasons, `the old key is retired, and this enables it again: ${rollbacksOf(runs)}`);
     draft.hasRetiredKey = isConverting;
   }
 }

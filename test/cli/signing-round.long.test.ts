@@ -2,6 +2,7 @@
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { runCli } from '../support/cli/cli-in-process.ts';
 import { MigrationFixture, simulated } from '../support/migration/migration-fixture.ts';
 import { nextOn } from '../support/migration/screen-follower.ts';
 import { setClock } from '../support/migration/set-clock.ts';
@@ -287,4 +288,27 @@ test('nobody is asked to sign a plan while a question keeps keys out of it', asy
   office.describe('approval: { quorum: 2 }\ninputs: { domains: "1" }');
   expect(nextOn(await office.type(0, 'survey'))).toBe('migrate --out migration.plan');
   expect(nextOn(await office.type(0, nextOn(screen)))).toBe('migrate all.plan');
+});
+
+soakTest('a wave that lacks only a statement needs a check, and no further plan', async () => {
+  const office = new Office();
+  await office.fill('app-', 1, { isExportable: false });
+  office.write('keys.csv', 'label,wave\napp-0001,pilot\n');
+  office.describe('keys: keys.csv\napproval: { quorum: 2 }');
+  await office.signRound(await office.type(0, 'migrate --wave pilot --out pilot.plan'), 4);
+  expect(nextOn(await office.type(0, 'overview'))).toBe('check');
+});
+
+soakTest('retire without a step asks before it takes the signatures, and takes no further step', async () => {
+  const office = new Office();
+  await office.fill('app-', 1);
+  await office.migrate(0, '-i', 'wrapping_bits=2048');
+  office.describe('approval: { quorum: 2 }');
+  const round = folderOn(await office.type(4, 'retire --step 1'));
+  for (const name of ['admin1', 'admin2']) office.signIn(round, name);
+  const answering = (answer: string) => runCli(['retire'], { cwd: office.dir, isOnScreen: true, answer });
+  expect((await answering('n')).stdout).toContain('The approvers have signed.');
+  expect(await office.labels('source', 'key.encrypt')).toEqual(['app-0001']);
+  expect((await answering('y')).stdout.match(/\[y\/N\]/g)).toHaveLength(1);
+  expect(await office.labels('source', 'key.decrypt && !key.encrypt')).toEqual(['app-0001']);
 });

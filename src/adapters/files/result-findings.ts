@@ -113,7 +113,7 @@ async function keyProblems(
   // The successor of a key that only decrypts cannot encrypt either.
   const remedy = missing.includes('encrypt')
     ? '; allow that with the tools of the device, or name another key in the column new-key'
-    : '; unless a rollback can allow that again, do so with the tools of the device';
+    : ', so that key usage must be enabled again';
   return [
     ...(missing.length === 0 ? [] : [`${what} may not ${missing.join(' or ')}${remedy}`]),
     ...(limit !== null && size - GCM_TAG_BYTES > limit

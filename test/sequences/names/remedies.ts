@@ -46,7 +46,7 @@ const FOR_SCREENS: readonly Remedy<Scene>[] = [
   [/its decision was withdrawn|changed since the decision/, leaveAgain],
   [/which its old key cannot; to accept that, add purpose/, acceptFormerUse],
   [BY_VENDOR, switchAllOn],
-  [/unless a rollback can allow that again(?!.*keyferry rollback)/, switchAllOn],
+  [/that key usage must be enabled again(?!.*keyferry rollback)/, switchAllOn],
   [/give the row a label, an id and a class/, addIds],
   [/files\.csv:\d+|check that row/, correctManifest],
   [/target: \d keys have the name "(\S+)".* Rename one of them/, renameNamesakes],

@@ -68,7 +68,7 @@ export async function dataKeyRefusal(
   const onData = direction === 'wrap' ? 'encrypt' : 'decrypt';
   const although = facts.attributes[onData] === true ? `, although it may ${onData} data` : '';
   const isOff = direction === 'unwrap' && although === '';
-  const remedy = isOff ? '; unless a rollback can allow that again, do so with the tools of the device' : '';
+  const remedy = isOff ? ', so that key usage must be enabled again' : '';
   return `the ${inWords(facts)} may not ${direction} keys${although}${remedy}`;
 }
 
