@@ -83,7 +83,7 @@ test('the KMS keys that the caller may not read keep the account from going', as
 test('the separate HMAC keys keep the old Vault until their loss is accepted', async () => {
   const fixture = new MigrationFixture(simulated('source', 'vault') + simulated('target', 'vault'));
   await fixture.fill('key-', 2);
-  const { stdout } = await fixture.keyferry('migrate', '--dry-run');
+  const { stdout } = await fixture.keyferry('migrate', '--dry-run', '--verbose');
   expect(stdout).toMatch(/2 keys will lack the separate HMAC key.*key-00001, key-00002[\s\S]*allow-lost: "hmac"/);
   expect((await fixture.migrate(4)).check).toMatchObject({ canGo: false, counts: { 'lost-use': 2 } });
   await fixture.json(0, 'verify');
