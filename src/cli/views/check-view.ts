@@ -52,7 +52,7 @@ export async function showCheck(screen: Screen, checked: Checked, options: ViewO
   if (json) return await screen.json({ ...document, unusedRows, explained, items: rows });
   const isListed = items || verbose;
   const hasTasks = isOfMigration && rows.length > FEW;
-  const groups = report.groups.flatMap((group) => groupsOf(screen, group, { isListed, hasTasks }));
+  const groups = report.groups.flatMap((group) => groupsOf(screen, group, { isListed, hasTasks, isOfMigration }));
   await showSections(screen, [
     [...verdictSection(screen, document), ...limitsOf(screen, report)],
     groupLines(screen, groups),
@@ -81,11 +81,13 @@ const nameOf = ({ name, label }: CheckRow): string => name ?? label;
 function groupsOf(
   { styles }: Screen,
   { words, mayGo, rows }: CheckGroup,
-  { isListed, hasTasks }: { readonly isListed: boolean; readonly hasTasks: boolean },
+  { isListed, hasTasks, isOfMigration }: Readonly<Record<'isListed' | 'hasTasks' | 'isOfMigration', boolean>>,
 ): readonly Group[] {
   const heading = { title: mayGo ? 'cleared' : 'needed', paint: mayGo ? styles.green : styles.red, noun: 'object' };
-  const hasReason = ({ finding, blocked }: CheckRow): boolean =>
-    !mayGo && !isListed && (!hasTasks || blocked !== undefined || !IN_TASKS.includes(finding));
+  // The task about old versions quotes the reason.
+  const isInTask = ({ finding, blocked }: CheckRow): boolean =>
+    (isOfMigration && finding === 'old-version') || (hasTasks && blocked === undefined && IN_TASKS.includes(finding));
+  const hasReason = (row: CheckRow): boolean => !mayGo && !isListed && !isInTask(row);
   return groupsByReason(heading, rows, (row) => [nameOf(row), hasReason(row) ? `${words}: ${row.reason}` : words]).map(
     (group) => (group.remark === words ? { ...group, minNames: 1 } : group),
   );

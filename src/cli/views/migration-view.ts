@@ -8,6 +8,7 @@ import { count, quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { LATER_EFFECTS } from '../../records/plans/effects.ts';
+import { isFinal } from '../../records/plans/final-sentences.ts';
 import { obstacleSentences } from '../../records/plans/trial-sentences.ts';
 import { RETIREMENT_STEPS } from '../../records/plans/work.ts';
 import { escapeControls } from '../terminal/display-width.ts';
@@ -72,7 +73,9 @@ export class MigrationView {
       titled(screen.styles.bold('Effects'), bullets(screen, working.flatMap(this.#effectsOf, this))),
       diffSection(
         screen,
-        working.flatMap(({ diff }) => diff),
+        working.flatMap(({ diff, isOwnPlaybook }) =>
+          diff.filter((each) => options.verbose || isOwnPlaybook || !isFinal(each)),
+        ),
         options.verbose,
       ),
       cannotBeUndone(screen, this.#unsaid(plan.cannotBeUndone ?? working.flatMap((stage) => stage.cannotBeUndone))),

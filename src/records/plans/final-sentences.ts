@@ -36,7 +36,7 @@ export function finalSentences(head: PlanHead): readonly string[] {
 }
 
 /** True if `finalSentences` gives the reason for this difference. */
-const isFinal = (difference: CountedDifference): boolean =>
+export const isFinal = (difference: CountedDifference): boolean =>
   [isLocking, isLostUse, isOwnFormat, isFixedHash].some((is) => is(difference));
 
 /** Only the diff says why a copy is locked although nobody has asked for that. */
