@@ -16,7 +16,7 @@ import type { SessionPool } from './login/session-pool.ts';
 import { boolAttribute, CKO_OF, hexOf, ulongAttribute } from './module/attribute-codec.ts';
 import { asKeyferryError, type CallContext, isGone, isUnexplained, ONE_SESSION_ADVICE } from './module/ckr-errors.ts';
 import { confirmed } from './module/confirmed-failure.ts';
-import { CKA, ckrName, LUNA_CKA } from './module/constants.ts';
+import { CKA, CKR, ckrName, LUNA_CKA } from './module/constants.ts';
 import {
   type Attribute,
   type AttributeReading,
@@ -369,7 +369,11 @@ export class Token implements TokenCalls {
   /** Lists an object that the module cannot read without a name, so that one such object does not hide all others. */
   async #listed<T>(read: () => Promise<T>, nameless: (failure: CryptokiError) => T): Promise<T | undefined> {
     try {
-      return await confirmed(this, 'attributes', read);
+      // SoftHSM finds no class in an object that is being destroyed. The next read then reports that it is gone.
+      return await confirmed(this, 'attributes', read).catch((error: unknown) => {
+        if (!(error instanceof CryptokiError) || error.value !== CKR.ATTRIBUTE_VALUE_INVALID) throw error;
+        return confirmed(this, 'attributes', read);
+      });
     } catch (error) {
       if (isGone(error)) return undefined;
       if (error instanceof UnreadAttributes || isUnexplained(error)) return nameless(error);
