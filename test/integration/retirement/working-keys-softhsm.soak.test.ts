@@ -66,7 +66,7 @@ test('keys that are not modifiable and have no id reach the same end as ordinary
 
   const warning = /cannot disable 3 keys \(archive, data, signer\) on "?source"?, so no failing application/;
   expect((await fixture.keyferry('survey')).stdout).toMatch(warning);
-  expect((await fixture.keyferry('migrate', '--dry-run')).stdout).toMatch(warning);
+  expect((await fixture.keyferry('migrate', '--dry-run', '--verbose')).stdout).toMatch(warning);
   await fixture.migrate(0);
 
   expect((await fixture.retire(3, 1)).runs).toEqual([]);
