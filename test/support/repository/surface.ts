@@ -145,6 +145,9 @@ export async function outputFields(lines: Record<'json' | 'csv', readonly string
       waiting = (await run('migrate --yes --json')).json;
       return waiting;
     }
+    // The stored lines have another name for the approver.
+    if (line.startsWith('approve '))
+      return (await run('approve m.plan --as auditor --signature auditor.sig --json')).json;
     if (line === 'a task (in "openWork")') return waiting.openWork?.[0] ?? {};
     if (line === 'the block to paste (in "edit")') return waiting.edit ?? {};
     if (line === 'an effect (in "effects")') {
