@@ -14,32 +14,15 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { commandsIn, type FolderCommands } from '../support/cli/folder-commands.ts';
 import { PostgresServer } from '../support/hosts/postgres.ts';
-import { openSample } from '../support/repository/stored-sample.ts';
+import { itemsOf, openSample } from '../support/repository/stored-sample.ts';
 
 /** The stored receipts expire within a month of this day. */
 const NEXT_DAY = new Date('2027-01-04T12:00:00Z');
-
-interface Item {
-  readonly label: string;
-  readonly [field: string]: unknown;
-}
 
 async function open(name: string, folder = '.') {
   const { dir } = await openSample(`71f943f2/${name}`);
   const at = (path: string): string => join(dir, path);
   return { ...commandsIn(at(folder)), at, read: (path: string) => readFileSync(at(path)) };
-}
-
-/** Returns the result of a command, and its items by their labels. Some commands print a line for each item. */
-async function itemsOf({ exitsWith }: FolderCommands, code: number, ...args: readonly string[]) {
-  const { stdout } = await exitsWith(code, ...args, '--json');
-  const lines = stdout
-    .trim()
-    .split('\n')
-    .map((line) => JSON.parse(line));
-  const result = lines.at(-1);
-  const items: readonly Item[] = [...lines, ...(result.items ?? []), ...(result.keys ?? [])];
-  return { result, items: Object.fromEntries(items.map((item) => [item.label, item])) };
 }
 
 async function findingsOf(commands: FolderCommands, ...args: readonly string[]) {

@@ -44,7 +44,7 @@ function withoutDefaultPrefix(surface: Record<Section, Entries>): Record<Section
 const REDEFINED =
   /^(?!import-plaintext-key|replace-)[\w-]+: input (extractable(: boolean| default false)|signature default "pss")$/;
 
-describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
+describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2', '70d9568e'])(
   'the surface of release %s',
   (release) => {
     const released = withoutDefaultPrefix(surfaceOf(release));
@@ -76,14 +76,14 @@ describe.each(['5f26468d', '97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f9
   },
 );
 
-test.each(['853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
+test.each(['853354b1', '20f977f8', '0f64ddba', '71f943f2', '70d9568e'])(
   'migration.yaml has all fields of release %s',
   (release) => {
     expect(missing(surfaceOf(release).files, migrationFields().entries)).toEqual([]);
   },
 );
 
-test.each(['97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2'])(
+test.each(['97c406a7', '853354b1', '20f977f8', '0f64ddba', '71f943f2', '70d9568e'])(
   'the package has all values and types that release %s exports',
   async (release) => {
     const { library, types } = surfaceOf(release);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import type { Said } from '../cli/cli-in-process.ts';
-import { commandsIn } from '../cli/folder-commands.ts';
+import { commandsIn, type FolderCommands } from '../cli/folder-commands.ts';
 import { folderOfTest } from '../runner/test-folders.ts';
 
 const SAMPLES = fileURLToPath(new URL('../../stored/samples/', import.meta.url));
@@ -37,6 +37,23 @@ export const done = (migrated: number, skipped = 0) => ({
   summary: { total: migrated + skipped, migrated, skipped, failed: 0 },
   leftovers: [],
 });
+
+interface Item {
+  readonly label: string;
+  readonly [field: string]: unknown;
+}
+
+/** Returns the result of a command, and its items by their labels. Some commands print a line for each item. */
+export async function itemsOf({ exitsWith }: FolderCommands, code: number, ...args: readonly string[]) {
+  const { stdout } = await exitsWith(code, ...args, '--json');
+  const lines = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  const result = lines.at(-1);
+  const items: readonly Item[] = [...lines, ...(result.items ?? []), ...(result.keys ?? [])];
+  return { result, items: Object.fromEntries(items.map((item) => [item.label, item])) };
+}
 
 /** Only inside of a test. `name` is a folder in test/stored/samples. */
 export async function openSample(name: string, env: Readonly<Record<string, string>> = {}): Promise<StoredSample> {
