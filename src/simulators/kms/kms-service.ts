@@ -1,6 +1,6 @@
 /**
  * The simulated AWS KMS of one account and region. It answers HTTP requests like the real endpoint (AWS JSON 1.1).
- * docs/devices/simulators.md lists what is not simulated.
+ * src/simulators/README.md lists what is not simulated.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,6 +1,6 @@
 /**
  * A simulated YubiHSM 2. It takes and returns the same bytes as a device behind Yubico's connector, so every client
- * works with it. docs/devices/simulators.md lists what is not simulated.
+ * works with it. src/simulators/README.md lists what is not simulated.
  *
  * Where Yubico's documentation is silent, these answers are our own choice. A wrong cryptogram, a wrong MAC or a
  * replayed message gets "authentication failed", and ends the session. A wrapped object or an AEAD that cannot be
