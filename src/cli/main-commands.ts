@@ -243,7 +243,7 @@ export function addLookCommands(program: Command, shell: Shell): void {
     )
     .option(
       '-o, --out <FILE>',
-      'write the list of all keys to this file: a page for .html, JSON for .json, otherwise CSV; replaces an earlier survey, but never your list of keys',
+      'write the list of all keys to this file: a workbook for .xlsx, a page for .html, JSON for .json, otherwise CSV; replaces an earlier survey, but never your list of keys',
     )
     .addHelpText(
       ...example(
