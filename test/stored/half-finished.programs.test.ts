@@ -7,8 +7,8 @@ import { atDay } from '../support/playbooks/playbook-fixture.ts';
 import { done, openSample, type StoredSample } from '../support/repository/stored-sample.ts';
 
 const KEYS = 4;
-const OPTIONS = ['-i', 'elsewhere=nothing, says Anna', '--yes'];
-const APPROVERS = ['alice', 'bob'];
+const OPTIONS = ['-i', 'elsewhere=nothing, says the security office', '--yes'];
+const APPROVERS = ['auditor', 'custodian'];
 
 /** Runs the last two steps of the retirement. Two people approve the destruction after the waiting time. */
 async function destroyOldKeys(
