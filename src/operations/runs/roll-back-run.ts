@@ -29,12 +29,18 @@ export const withRollback = <Result>(
   takeRun(caller, options, { run, concurrency: null, isMoving: true, isAlone: true }, async (taken) => {
     const ready = { ...taken, override: options.override, laterCopies: await laterCopies(options.home, run) };
     const { journal } = taken.owned;
+    const shareReadings = (isShared: boolean): Promise<unknown> =>
+      Promise.all([...taken.devices.values()].map(({ device }) => device.shareReading?.(isShared)));
+    // The plan reads each key once. The rollback itself takes every answer from the devices.
+    await shareReadings(true);
     const items = await previewRollback(ready);
     const display = await caller.showReading(`${nounOf(journal.head().plan as PlanHead)}s`);
     return await use({
       items: withProgress(items, display, journal.counts().total),
-      start: (keys, follow) =>
-        follow((observer) => resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys })),
+      async start(keys, follow) {
+        await shareReadings(false);
+        return await follow((observer) => resumeRun({ ...ready, observer, mode: 'rollback', rollback: keys }));
+      },
     });
   });
 

@@ -20,6 +20,8 @@ const tokenFlagIn = (template: readonly Attribute[]): boolean | undefined =>
  */
 export function withSafeSearches(module: Cryptoki): Cryptoki {
   const turns = new Turns<'search' | 'write'>();
+  // A pair takes long to generate. One of session objects has no files, and disturbs only a search that could find it.
+  const sessionPairTurns = new Turns<'search' | 'write'>();
   const sessionObjects = new Set<Handle>();
   const remember = (handle: Handle, template: readonly Attribute[]): Handle => {
     if (tokenFlagIn(template) !== true) sessionObjects.add(handle);
@@ -28,11 +30,14 @@ export function withSafeSearches(module: Cryptoki): Cryptoki {
   const create = (template: readonly Attribute[], call: () => Promise<Handle>): Promise<Handle> =>
     turns.take('write', async () => remember(await call(), template));
   const guarded: Partial<Cryptoki> = {
-    findObjects: (session, template, limit) =>
-      turns.take('search', async () => {
-        const handles = await module.findObjects(session, template, limit);
-        return handles.filter((handle) => !sessionObjects.has(handle));
-      }),
+    findObjects(session, template, limit) {
+      const search = (): Promise<Handle[]> =>
+        turns.take('search', async () => {
+          const handles = await module.findObjects(session, template, limit);
+          return handles.filter((handle) => !sessionObjects.has(handle));
+        });
+      return tokenFlagIn(template) === true ? search() : sessionPairTurns.take('search', search);
+    },
     C_CreateObject: (session, template) => create(template, () => module.C_CreateObject(session, template)),
     C_CopyObject: (session, object, template) => create(template, () => module.C_CopyObject(session, object, template)),
     C_GenerateKey: (session, mechanism, template) =>
@@ -41,13 +46,15 @@ export function withSafeSearches(module: Cryptoki): Cryptoki {
       create(template, () => module.C_UnwrapKey(session, mechanism, key, wrapped, template)),
     C_DeriveKey: (session, mechanism, key, template) =>
       create(template, () => module.C_DeriveKey(session, mechanism, key, template)),
-    C_GenerateKeyPair: (session, mechanism, publicTemplate, privateTemplate) =>
-      turns.take('write', async () => {
+    C_GenerateKeyPair(session, mechanism, publicTemplate, privateTemplate) {
+      const isStored = tokenFlagIn(publicTemplate) === true || tokenFlagIn(privateTemplate) === true;
+      return (isStored ? turns : sessionPairTurns).take('write', async () => {
         const pair = await module.C_GenerateKeyPair(session, mechanism, publicTemplate, privateTemplate);
         remember(pair.publicKey, publicTemplate);
         remember(pair.privateKey, privateTemplate);
         return pair;
-      }),
+      });
+    },
     C_SetAttributeValue: (session, object, template) =>
       turns.take('write', () => module.C_SetAttributeValue(session, object, template)),
     C_DestroyObject: (session, object) =>

@@ -17,9 +17,12 @@ class SharedReading {
   readonly lists = new Map<string, readonly Handle[]>();
   /** The scope of answers that follow from the lists and the keys. It changes when these answers may be outdated. */
   conclusions: object = {};
+  /** Counts the searches for a name that the index lacks, which have found nothing either. */
+  vainSearches = 0;
 
   forgetLists(): void {
     this.lists.clear();
+    this.vainSearches = 0;
     this.conclusions = {};
   }
 

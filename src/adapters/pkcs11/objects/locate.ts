@@ -35,7 +35,7 @@ export async function locate(token: Token, key: KeyRef, purpose: 'use' | 'change
     const isSame = await Promise.all(handles.map((handle) => isStill(token, handle, locator)));
     handles = handles.filter((_, index) => isSame[index]);
   }
-  const searched = handles.length === 0 ? await searchByName(token, locator) : undefined;
+  const searched = handles.length === 0 ? await searchUnindexed(token, locator) : undefined;
   handles = searched?.handles ?? handles;
   const [only] = handles;
   if (only === undefined) throw missing(token, locator, searched?.hasUntyped === true);
@@ -171,8 +171,29 @@ export async function findByName(token: Token, object: ObjectName): Promise<Hand
   return (await searchByName(token, object)).handles;
 }
 
-/** `hasUntyped` is true if an object of an unknown type has the class, the id and the label. */
-async function searchByName(token: Token, object: ObjectName): Promise<{ handles: Handle[]; hasUntyped: boolean }> {
+interface FoundByName {
+  readonly handles: Handle[];
+  /** True if an object of an unknown type has the class, the id and the label. */
+  readonly hasUntyped: boolean;
+}
+
+const ENOUGH_VAIN_SEARCHES = 16;
+
+/**
+ * Some devices read all their objects for each search, and a plan can ask for a free name for every key. So a shared
+ * reading relies on its index once searches have confirmed it. A run always searches.
+ */
+async function searchUnindexed(token: Token, object: ObjectName): Promise<FoundByName> {
+  const { cache, index } = token;
+  const { shared } = cache;
+  if (shared !== undefined && shared.vainSearches >= ENOUGH_VAIN_SEARCHES && index.isLoaded && !index.hasDiffered)
+    return { handles: [], hasUntyped: index.handles(nameOf({ ...object, type: 'other' })).length > 0 };
+  const found = await searchByName(token, object);
+  if (shared !== undefined && found.handles.length === 0) shared.vainSearches += 1;
+  return found;
+}
+
+async function searchByName(token: Token, object: ObjectName): Promise<FoundByName> {
   const searchTemplate = [
     ...(object.label === '' ? [] : [{ type: CKA.LABEL, value: bytesOf(object.label) }]),
     ...(object.id === '' ? [] : [{ type: CKA.ID, value: bytesOf(object.id) }]),
