@@ -56,3 +56,22 @@ it('one search shows that a name is free', async () => {
   await expect(device.read(absent)).rejects.toMatchObject({ code: 'key-not-found' });
   expect(searches.count).toBe(1);
 });
+
+it('a plan stops searching for free names, but a check and a run search again', async () => {
+  const { device, searches } = await countingSearchesBy(CKA.LABEL);
+  const key = await makeKey(device);
+  const searchesFor = async (names: number): Promise<number> => {
+    searches.count = 0;
+    for (let number = 0; number < names; number += 1) {
+      const absent = { ...key, locator: { ...key.locator, label: labelHex(`absent-${number}`) } };
+      await expect(device.read(absent)).rejects.toMatchObject({ code: 'key-not-found' });
+    }
+    return searches.count;
+  };
+  await device.shareReading(true);
+  expect(await searchesFor(40)).toBe(16);
+  await device.forgetLists();
+  expect(await searchesFor(40)).toBe(16);
+  await device.shareReading(false);
+  expect(await searchesFor(40)).toBe(40);
+});
