@@ -96,7 +96,8 @@ export async function* withProgress<Item>(
   try {
     for await (const item of items) {
       done += 1;
-      display.show(done, Math.max(done, total));
+      // A rollback can have several rows for one key.
+      display.show(Math.min(done, total), total);
       yield item;
     }
   } finally {
