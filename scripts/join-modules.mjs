@@ -13,12 +13,19 @@ const DIST = resolve(process.argv[2] ?? join(ROOT, 'dist'));
 const JOINED = join(DIST, 'joined');
 
 /**
- * The entry points of each process. The first is its program. The second is a module that is changed from outside to
- * kill the process at a certain moment: by the trials of a rehearsal in the command, and by tests in the device host.
+ * The processes. The first entry point of each is its program. The others are modules that are changed from outside to
+ * end the process at a certain moment: by the trials of a rehearsal, and by tests. `base` imports the modules that the
+ * process nearly always needs.
  */
 const PROGRAMS = [
-  ['process.js', 'simulators/state-file.js'],
-  ['adapters/pkcs11/host/host-main.js', 'adapters/pkcs11/native/native-cryptoki.js'],
+  {
+    entryPoints: ['process.js', 'simulators/state-file.js', 'records/journal/sqlite/journal-writer.js'],
+    base: 'cli/commands/migrate.js',
+  },
+  {
+    entryPoints: ['adapters/pkcs11/host/host-main.js', 'adapters/pkcs11/native/native-cryptoki.js'],
+    base: 'adapters/pkcs11/open-device.js',
+  },
 ];
 
 /** Every migration loads these packages. All others are loaded from node_modules. */
@@ -41,6 +48,29 @@ function withOwnAddress({ path }) {
   return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', address) };
 }
 
+/** What these modules import, other than a command, must be ready early: errors, and the start of the device hosts. */
+const BEFORE_THE_COMMAND = /\/(?:process|command-line|main-commands|shell|registry)\.js$/;
+
+/**
+ * esbuild gives each module a file for the exact set of on-demand imports that reach it, and Node.js needs half a
+ * second for these hundreds of files. If each such import also reaches `base`, its modules share a few files.
+ */
+const withBase = (base) => ({
+  name: 'with-base',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^\./ }, ({ kind, importer, path, resolveDir }) => {
+      const module = relative(DIST, resolve(resolveDir, path));
+      const isEarly = BEFORE_THE_COMMAND.test(importer) && !module.startsWith('cli/commands/');
+      const isOnDemand = kind === 'dynamic-import' && importer.startsWith(DIST);
+      return isOnDemand && !isEarly ? { path: module, namespace: 'on-demand' } : undefined;
+    });
+    onLoad({ filter: /^/, namespace: 'on-demand' }, ({ path }) => ({
+      contents: `import './${base}'; export * from './${path}';`,
+      resolveDir: DIST,
+    }));
+  },
+});
+
 const BARE_IMPORT = /^import "\.\/([^"]+)";\n/gm;
 const NAMED_IMPORT = /^(?:import .*|\}) from "\.\/([^"]+)";$/gm;
 
@@ -61,7 +91,7 @@ function withoutNeedlessImports(outputFiles) {
 }
 
 const files = new Map();
-for (const entryPoints of PROGRAMS) {
+for (const { entryPoints, base } of PROGRAMS) {
   const { outputFiles } = await build({
     absWorkingDir: dirname(DIST),
     entryPoints: entryPoints.map((name) => join(DIST, name)),
@@ -74,7 +104,10 @@ for (const entryPoints of PROGRAMS) {
     external: packages.filter((name) => !JOINED_PACKAGES.includes(name)),
     // The CommonJS packages require modules of Node.js.
     banner: { js: 'const require = process.getBuiltinModule;' },
-    plugins: [{ name: 'own-address', setup: ({ onLoad }) => onLoad({ filter: /\.js$/ }, withOwnAddress) }],
+    plugins: [
+      withBase(base),
+      { name: 'own-address', setup: ({ onLoad }) => onLoad({ filter: /\.js$/ }, withOwnAddress) },
+    ],
     // The comments with the paths of the files are then the same, wherever node_modules really is.
     preserveSymlinks: true,
     write: false,
