@@ -21,7 +21,7 @@ const SENTENCES: Readonly<Record<string, readonly string[]>> = {
   ],
   'adapters/kms/routes.js': ['a KMS key has one usage: say with usage: whether it is for'],
   'adapters/kms/hmac-keys.js': ['no HMAC spec follows from a secret of'],
-  'gate/needs/trust.js': ['about trust fits several keys', 'about trust was made for another key'],
+  'gate/needs/trust.js': ['about trust was made for another key'],
   'gate/needs/service-material.js': ['its copy expires at'],
   'gate/verdict.js': ['but expires there at'],
 };

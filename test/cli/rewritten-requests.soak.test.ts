@@ -84,7 +84,7 @@ test('a plan file writes a lost CSR, and the successor stays that of the first r
   expect((await fixture.migrate(4)).stages).toEqual([]);
 
   const { stdout } = await fixture.keyferry('rollback', first.stages[0]?.run ?? '', '--dry-run', '--items');
-  expect(stdout).toMatch(/web-tool +stays +this successor is the only copy/);
+  expect(stdout).toMatch(/web-tool +keep +this successor is the only copy/);
 });
 
 test('an answered CSR is written again only on request, and a foreign file stays', async () => {

@@ -110,8 +110,8 @@ soakTest(
     };
     const warning = /cannot disable 3 keys .* no failing application will warn of a forgotten user/;
     expect(await type('survey')).toMatch(warning);
+    expect(await type('migrate', '--dry-run', '--verbose')).toMatch(warning);
     let screen = await type('migrate', '--dry-run');
-    expect(screen).toMatch(warning);
 
     const typed: string[] = [];
     let survivors: readonly string[] = [];
@@ -127,7 +127,7 @@ soakTest(
         passDays(20);
         await asApplication(fixture, (application) => sign(application, SIGNER_ID));
         passDays(11);
-        expect(await type('retire', '--step', '3', '--yes')).toMatch(/2 keys will be destroyed/);
+        expect(await type('retire', '--step', '3', '--yes')).toMatch(/destroy +2 keys/);
         await fixture.sign();
         screen = await type('retire', '--step', '3', '--yes');
         survivors = await oldKeys(fixture);
@@ -210,7 +210,7 @@ soakGroup('narrow capabilities and domains', () => {
     await narrowLogin(fixture, 'spare');
     fixture.describe('escrow: spare');
     const screen = await screenOf(fixture, 'migrate', '--dry-run');
-    expect(screen).toContain('1 key will be copied');
+    expect(screen).toMatch(/copy +1 key +web +to the escrow device spare/);
     expect(screen).not.toMatch(/names\s+domains/);
   });
 
