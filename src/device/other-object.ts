@@ -23,7 +23,7 @@ export interface OtherObject {
   readonly owners: readonly string[];
   /** Names the same keys with their labels, because several keys can have one id. Absent: the ids are enough. */
   readonly bonds?: readonly CertificateBond[];
-  /** For a certificate that stands alone: the public keys (SPKI, hex) whose private keys would take it along. */
+  /** For a public object that stands alone: the public keys (SPKI, hex) whose private keys would take it along. */
   readonly certifiedKeys?: readonly string[];
   /** Stands for content that cannot be read, such as hidden domains. A decision covers only the parts of its time. */
   readonly parts?: readonly string[];

@@ -474,7 +474,8 @@ export class Ledger {
   /**
    * Finds the public keys and certificates of the pairs on this device whose private keys were destroyed by a run. They
    * stay there, and nobody has to move them: the gate has judged them together with the private key. Without an id, the
-   * label decides, unless a check has seen an object with that label which belongs to no key.
+   * label decides, unless a check has seen an object with that label which belongs to no key. The recorded public key
+   * finds them under any name. It does so from step 1 on, because a disabled EC key no longer shows what belongs to it.
    */
   destroyedPairs(serial: string): IsOfPair {
     const isDestroyedPair = ({ locator, destroyed }: KeyEntry): boolean =>
@@ -484,7 +485,10 @@ export class Ledger {
     const entries = [...this.keys()].filter((entry) => isDestroyedPair(entry) && !(isYubiHsm && entry.exportable));
     const pairs = entries.map(({ locator }) => locator);
     const publicKeys = new Map<string, Set<string>>();
-    for (const { mark } of entries)
+    const disabled = [...this.keys()].filter(
+      ({ locator, isSwitchedOff }) => isSwitchedOff && locator.serial === serial && locator.class === 'private',
+    );
+    for (const { mark } of [...entries, ...disabled])
       if (mark?.fingerprint.method === 'public-key')
         publicKeys.set(mark.by.salt, (publicKeys.get(mark.by.salt) ?? new Set<string>()).add(mark.fingerprint.value));
     const ids = new Set(pairs.map(({ id }) => id));

@@ -131,8 +131,8 @@ async function lonePublicKeys(token: Token): Promise<readonly OtherObject[]> {
   for (const { handle, id, label } of unpaired.flat()) {
     const half = await findSpki(token, await token.recentFacts(handle, 'public'));
     if ('spki' in half && (await privateKeyOf(token, half.spki)) !== null) continue;
-    const digest = 'spki' in half ? spkiSha256(half.spki) : null;
-    found.push({ kind: 'public-key', id, label, name: nameOf({ label, id }), digest, owners: [] });
+    const content = 'spki' in half && { digest: spkiSha256(half.spki), certifiedKeys: [hexOf(half.spki)] };
+    found.push({ kind: 'public-key', id, label, name: nameOf({ label, id }), digest: null, owners: [], ...content });
   }
   return found;
 }

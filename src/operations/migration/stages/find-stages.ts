@@ -1,7 +1,7 @@
 /** Decides which stages a migration has, and which keys, objects and files go to each. */
 
 import { basename } from 'node:path';
-import { isKind } from '../../../device/adapter.ts';
+import { isKind, type OtherObject } from '../../../device/adapter.ts';
 import { canCopyObjects, canReencryptFiles } from '../../../device/migration-abilities.ts';
 import { goneEntries } from '../../../gate/names/renamed-keys.ts';
 import { listedName, objectIn } from '../../../plan/selection/listed-keys.ts';
@@ -56,7 +56,7 @@ export interface FoundStages {
   readonly obstacles: Obstacles;
   readonly versions: SeenVersions;
   /** Returns false for a certificate, public key or data object that nobody has to copy now. */
-  readonly isNeeded: (object: Locator) => boolean;
+  readonly isNeeded: (object: Locator & Pick<OtherObject, 'certifiedKeys'>) => boolean;
   /** The manifests of the migration, by the name of the stage that converts their files. */
   readonly manifests: ReadonlyMap<StageName, ListedManifest>;
   /** Sentences about the keys that wait for the vendor's tools, and about corrections that have come too late. */
@@ -327,10 +327,15 @@ export async function objectStages(
   const { from, to } = work;
   const stages: Stage[] = [];
   const isAnyListed = listed === null || [...listed.keys()].some((name) => objectIn(name) !== null);
-  if (canCopyObjects(from, to) && isAnyListed && (await mayHaveObjects(work))) {
+  const lone = canCopyObjects(from, to) && isAnyListed ? await knownObjects(work) : [];
+  if (lone?.length !== 0) {
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
+    const byName = groupBy(lone ?? [], ({ kind, id, label }) => listedName({ class: kind, id, label }));
+    const isWanted = (object: Locator): boolean =>
+      byName.get(listedName(object))?.some(({ certifiedKeys }) => isNeeded({ ...object, certifiedKeys })) ??
+      isNeeded(object);
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
-      source.kind === 'key' && action !== 'duplicate' && isNeeded(source.record.locator) ? source.record : [],
+      source.kind === 'key' && action !== 'duplicate' && isWanted(source.record.locator) ? source.record : [],
     );
     // Data objects wait for the consent to plaintext, and must not hold up the others.
     for (const group of groupBy(objects, (each) => each.class === 'data').values())
@@ -339,15 +344,12 @@ export async function objectStages(
   return stages;
 }
 
-/**
- * Returns false only if the old device reports that every object belongs to a key. The stage for other objects then
- * needs no plan.
- */
-async function mayHaveObjects(work: OpenMigration): Promise<boolean> {
+/** Returns the objects that belong to no key, or null if only the plan of their stage can tell. */
+async function knownObjects(work: OpenMigration): Promise<readonly OtherObject[] | null> {
   // An external adapter need not list other objects, and an absent list would look like an empty one.
-  if (work.from.plugIn !== undefined) return true;
+  if (work.from.plugIn !== undefined) return null;
   const objects = await loneObjects(work).catch(operatorError);
-  return objects instanceof KeyferryError || objects.length > 0;
+  return objects instanceof KeyferryError ? null : objects;
 }
 
 /** The stages that convert the files of each manifest, and after them those that put the results in place. */
