@@ -271,7 +271,8 @@ async function keyCandidates(
     await followRenamedKeys({ ledger, old, keys: present, hasPublicKeys: true, others, chosen });
   }
   const listed = list && listedKeys(list, present, { device, names: context.gate?.ledger.names });
-  const listingOf = ({ locator }: KeyRecord): Listing | undefined => listed?.found.get(locatorName(locator));
+  const listingOf = ({ locator }: KeyRecord): Listing | undefined =>
+    listed?.isOfOtherPair?.(locator) ? undefined : listed?.found.get(locatorName(locator));
   const wanted = listed === undefined ? keys : keys.filter(({ record }) => listingOf(record) !== undefined);
   const steps = only === undefined && !over.isObjects ? renewalStepsOf(playbook) : undefined;
   const renewal =

@@ -50,6 +50,8 @@ const MAX_PROBLEMS = 10;
 export interface ListedKeys {
   /** The keys of the list's wave, by their `locatorName`. The public key of a listed pair is listed too. */
   readonly found: ReadonlyMap<string, Listing>;
+  /** True for a public key that `found` has only because the public key of a listed pair has the same name. */
+  readonly isOfOtherPair?: (key: Locator) => boolean;
   /** The mistakes in the rows of all waves. */
   readonly problems: readonly string[];
   /** True if a row names no secret or private key, so that it may name another object. */
@@ -91,7 +93,7 @@ export function listedKeys(
     const isLeftOut = ({ locator, attributes = {}, isOnFixedDevice }: PresentKey): boolean =>
       locator.class === 'public' && hasFixedUses({ attributes, isOnFixedDevice });
     const taken = list.skipsFixedHalves ? keys.filter((key) => !isLeftOut(key)).map(namedKey) : present;
-    return { found: withHalves(list.found, taken), problems: [], hasOtherRows: false };
+    return { ...withHalves(list.found, taken), problems: [], hasOtherRows: false };
   }
   const [index, former, others] = [indexOf(present, history), indexOf(formerKeys, history), indexOf(objects ?? [])];
   const certificates = new Set(present.filter((_key, at) => keys[at]?.isCertificate));
@@ -174,7 +176,7 @@ export function listedKeys(
       );
   }
   if (mistakes > MAX_PROBLEMS) problems.push(`${mistakes - MAX_PROBLEMS} more rows of ${list.file} have mistakes`);
-  return { found: withHalves(found, present), problems, hasOtherRows };
+  return { ...withHalves(found, present), problems, hasOtherRows };
 }
 
 const withPlace = (row: KeyRow, listing: Listing): Listing =>
@@ -303,10 +305,10 @@ function matchesOf<Key extends NamedObject>(row: KeyRow, index: ReadonlyMap<stri
   return others.length > 0 ? others : all;
 }
 
-function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[]): ReadonlyMap<string, Listing> {
+function withHalves(found: ListedKeys['found'], keys: readonly Locator[]): Pick<ListedKeys, 'found' | 'isOfOtherPair'> {
   const ownersOf = halvesAmong(keys.filter((key) => key.class === 'private' && found.has(locatorName(key))));
   const halves = keys.filter((key) => key.class === 'public' && ownersOf(key).length > 0);
-  if (halves.length === 0) return found;
+  if (halves.length === 0) return { found };
   const listingOf = (half: Locator): Listing => {
     const [owner, rival] = ownersOf(half);
     const decisions =
@@ -314,7 +316,10 @@ function withHalves(found: ReadonlyMap<string, Listing>, keys: readonly Locator[
     // A public key shares the fate of its private key, and may lose what that may lose.
     return withDecisions({}, decisions, ['disposition', 'allow-lost']);
   };
-  return new Map([...halves.map((key) => [locatorName(key), listingOf(key)] as const), ...found]);
+  return {
+    found: new Map([...halves.map((key) => [locatorName(key), listingOf(key)] as const), ...found]),
+    isOfOtherPair: (key) => key.class === 'public' && !found.has(locatorName(key)) && ownersOf(key).length === 0,
+  };
 }
 
 const inWords = ({ name, label = name, id }: KeyRow): string =>
