@@ -7,7 +7,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ByName } from '../../primitives/keys/by-name.ts';
 import { compactLocator, sharedText } from '../../primitives/keys/compact-record.ts';
-import type { Locator } from '../../primitives/keys/key-record.ts';
+import type { KeyRecord, Locator } from '../../primitives/keys/key-record.ts';
+import { addTo } from '../../primitives/lists-by-key.ts';
 import { type StoredItem, targetKeyOf } from '../../records/journal/journal.ts';
 import { hasKeptItsCopy } from '../../records/ledger/run-facts.ts';
 import { type Decision, decisionsIn } from '../../records/plans/decision.ts';
@@ -35,11 +36,43 @@ export interface LatestItem extends Membership {
 export const decisionsOfItem = ({ decisions, stored: { item } }: LatestItem): readonly Decision[] =>
   decisions ?? (item.source.kind === 'key' ? decisionsIn(item.source) : []);
 
-const locatorOf = ({ stored }: LatestItem): Locator =>
-  (stored.item.source as Extract<PlanItem['source'], { kind: 'key' }>).record.locator;
+const recordOf = ({ stored }: LatestItem): KeyRecord =>
+  (stored.item.source as Extract<PlanItem['source'], { kind: 'key' }>).record;
+
+const locatorOf = (item: LatestItem): Locator => recordOf(item).locator;
+
+/** Different keys can have one name, and each of them has its own item. */
+class KeyItems {
+  readonly #first = new ByName(locatorOf);
+  /** Maps the first item with a name to the others. */
+  readonly #namesakes = new Map<LatestItem, LatestItem[]>();
+  /** The fingerprints that the present run has shown for the items with its last name. Its keys are sorted by name. */
+  readonly seen = new Map<LatestItem, string | undefined>();
+
+  find({ locator, kcv }: KeyRecord): LatestItem | undefined {
+    const first = this.#first.get(locator);
+    const all = first === undefined ? [] : [first, ...(this.#namesakes.get(first) ?? [])];
+    if (!all.some((item) => this.seen.has(item))) this.seen.clear();
+    const material = locator.fingerprint?.value;
+    const free = all.filter((item) => !this.seen.has(item) || this.seen.get(item) === material);
+    const mayBeSame = (item: LatestItem): boolean => kcv === null || recordOf(item).kcv === null;
+    const item =
+      free.find((each) => this.seen.has(each) || (kcv !== null && recordOf(each).kcv === kcv)) ??
+      free.find((each) => mayBeSame(each) || !isFinished(each.stored));
+    if (item !== undefined) this.seen.set(item, material);
+    return item;
+  }
+
+  add(item: LatestItem): void {
+    const first = this.#first.get(locatorOf(item));
+    if (first === undefined) this.#first.set(item);
+    else addTo(this.#namesakes, first, item);
+    this.seen.set(item, locatorOf(item).fingerprint?.value);
+  }
+}
 
 interface Index {
-  readonly keys: ByName<LatestItem>;
+  readonly keys: KeyItems;
   /** By their paths. */
   readonly files: Map<string, LatestItem>;
 }
@@ -56,13 +89,14 @@ export class LatestItems {
     if (kind === 'try' || kind === 'rotate') return;
     const isRetirement = kind === 'retire' || kind === 'destroy';
     const name = JSON.stringify([isRetirement, ...plan.devices.map(({ serial }) => serial).sort()]);
-    const index = this.#indexes.get(name) ?? { keys: new ByName(locatorOf), files: new Map() };
+    const index = this.#indexes.get(name) ?? { keys: new KeyItems(), files: new Map() };
     this.#indexes.set(name, index);
+    index.keys.seen.clear();
     const word = shownOutcome(plan);
     let previous: StoredItem | undefined;
     for await (const stored of items()) {
       const { source } = stored.item;
-      const earlier = source.kind === 'key' ? index.keys.get(source.record.locator) : index.files.get(source.path);
+      const earlier = source.kind === 'key' ? index.keys.find(source.record) : index.files.get(source.path);
       if (!saysMore(stored, earlier?.stored) && !hasOtherSuccessor({ stored, plan }, earlier)) continue;
       if (earlier !== undefined && hasKeptItsCopy({ plan, entries }, stored)) continue;
       previous = withSharedParts(stored, previous);
@@ -72,7 +106,7 @@ export class LatestItems {
         continue;
       }
       this.all.push(latest);
-      if (source.kind === 'key') index.keys.set(latest);
+      if (source.kind === 'key') index.keys.add(latest);
       else index.files.set(source.path, latest);
     }
   }
@@ -102,8 +136,10 @@ export class LatestItems {
 function saysMore({ state }: StoredItem, earlier: StoredItem | undefined): boolean {
   if (earlier === undefined) return true;
   if (state === 'pending') return earlier.state === 'pending';
-  return state !== 'skipped' || (earlier.state !== 'migrated' && earlier.state !== 'replaced');
+  return state !== 'skipped' || !isFinished(earlier);
 }
+
+const isFinished = ({ state }: StoredItem): boolean => state === 'migrated' || state === 'replaced';
 
 /** An adopted key can take the place of a generated successor. */
 const hasOtherSuccessor = ({ stored, plan }: Pick<LatestItem, 'stored' | 'plan'>, earlier?: LatestItem): boolean =>
