@@ -63,7 +63,7 @@ export function statementFor(
 }
 
 /** Returns undefined if every name of the object would select another one too. */
-function selectorOf({ name }: TaskObject, sharedLabels: ReadonlySet<string>): string | undefined {
+export function selectorOf({ name }: TaskObject, sharedLabels: ReadonlySet<string>): string | undefined {
   if (name.label === '') return name.id || undefined;
   const label = labelText(name.label);
   const isPlain = label !== undefined && !hexDigits(label) && !isPkcs11Uri(label);

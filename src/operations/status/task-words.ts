@@ -14,6 +14,7 @@ import { explainedLosses } from '../../primitives/keys/restrictions.ts';
 import { whyNotCounting } from '../../records/decisions/doubt-words.ts';
 import { returnAdvice } from '../../records/ledger/way-back.ts';
 import type { FollowedMigration } from './followed-migration.ts';
+import { selectorOf } from './offered-decisions.ts';
 import type { Task, TaskKind } from './tasks.ts';
 
 const EXAMPLES = 3;
@@ -172,6 +173,7 @@ export function wordsOf(task: Task, migration: FollowedMigration): string {
     ...task.remarks,
     closingOf(task, migration),
     limitOf(task),
+    withoutEntry(task, migration),
   ]
     .filter(Boolean)
     .join(' ');
@@ -180,6 +182,13 @@ export function wordsOf(task: Task, migration: FollowedMigration): string {
 function limitOf({ count, objects, edit }: Task): string {
   if (count <= objects.length || edit.every(({ keys }) => keys === undefined)) return '';
   return `The lines for the migration name only ${quantity(objects.length, 'key')}. To answer for more, select them by their wave or owner, fill in a column of the list of keys, or answer for all keys under "inputs".`;
+}
+
+function withoutEntry({ kind, objects, isDue }: Task, migration: FollowedMigration): string {
+  const asked = isDue && (ANSWERS[kind] ?? 'trust-statement') !== 'trust-statement' ? objects : [];
+  const object = asked.find((each) => each.name.id === '' && selectorOf(each, migration.sharedLabels()) === undefined);
+  if (object === undefined) return '';
+  return `No entry can select ${object.label}, because it has no id and shares its label, so answer for all keys under "inputs".`;
 }
 
 function closingOf({ kind, objects }: Task, migration: FollowedMigration): string {

@@ -112,7 +112,7 @@ function usualRoute(work: OpenMigration, key: SurveyedKey, moves: Planned, facts
   const { record, route, reason, refusal } = key;
   if (record.class === 'public') return NOTHING;
   if (needsAnotherSuccessor(work, key, facts.ledger) || mayLackSettings(work, key)) return replacing(key) ?? NOTHING;
-  const planned = moves.size === 0 ? undefined : moves.get(locatorName(record.locator));
+  const planned = moves.size === 0 || !record.exportable ? undefined : moves.get(locatorName(record.locator));
   if (planned?.kind === 'move') return planned;
   if (route === 'nothing') return planned ?? completing(work, key, facts) ?? NOTHING;
   if (hasSuccessor(key)) return NOTHING;

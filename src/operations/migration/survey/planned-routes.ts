@@ -126,7 +126,6 @@ function refusalIn(item: Parameters<typeof hasCause>[0]): Choice['refused'] {
   return hasCause(item, 'refused-kind') ? 'kind' : undefined;
 }
 
-/**
- * Identifies a key in the inventory and in the plans. Keys with the same class, type, id and label get the same route.
- */
-const nameOf = ({ locator }: KeyRecord): string => [locator.class, locator.type, locator.id, locator.label].join('/');
+/** Identifies a key in the inventory and in the plans. Exportable keys with the same name get the same route. */
+const nameOf = ({ locator, exportable }: KeyRecord): string =>
+  [locator.class, locator.type, locator.id, locator.label, exportable].join('/');
