@@ -228,6 +228,10 @@ function entriesOf(root: SourceNode | undefined, name: string): readonly SourceN
   return list?.kind === 'list' ? list.items : [];
 }
 
+/** `extractable` may be a flag of YAML. */
+const cellOf = (node: SourceNode | undefined): string | undefined =>
+  node?.kind === 'scalar' && typeof node.value === 'boolean' ? String(node.value) : textOf(node);
+
 /** An entry may lack its answers, because a pasted block has them commented out. */
 function checkDecision(entry: SourceNode, hasList: boolean, problems: Problems): void {
   if (entry.kind !== 'map') return;
@@ -239,7 +243,7 @@ function checkDecision(entry: SourceNode, hasList: boolean, problems: Problems):
   else if (group !== undefined && !hasList)
     problems.add(group.place, 'waves and owners need a list of keys', 'name that list under keys, or select by keys');
   else if (textOf(group)?.trim() === '') problems.add(entry.place, 'the name of the wave or owner is empty');
-  const fields = Object.fromEntries(DECISION_FIELDS.map((field) => [field, textOf(fieldOf(entry, field))]));
+  const fields = Object.fromEntries(DECISION_FIELDS.map((field) => [field, cellOf(fieldOf(entry, field))]));
   for (const { field, problem, hint } of mistakesIn(fields))
     problems.add((fieldOf(entry, field) ?? entry).place, problem, hint);
 }
