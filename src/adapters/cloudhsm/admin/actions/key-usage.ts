@@ -1,6 +1,6 @@
 /**
- * Disables the uses of a key and on with cloudhsm-cli, because Client SDK 5 cannot do that through PKCS#11. The
- * tool changes one attribute with each command (user guide, `cloudhsm_cli-key-set-attribute`).
+ * Disables and enables the uses of a key with cloudhsm-cli, because Client SDK 5 cannot do that through PKCS#11.
+ * The tool changes one attribute with each command (user guide, `cloudhsm_cli-key-set-attribute`).
  */
 
 import { usageActions } from '../../../../device/kit/usage-actions.ts';

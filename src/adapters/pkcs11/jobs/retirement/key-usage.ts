@@ -1,4 +1,4 @@
-/** Disables the uses of a key and on through PKCS#11, all of them in one call. */
+/** Disables and enables the uses of a key through PKCS#11, all of them in one call. */
 
 import { inList, usageActions } from '../../../../device/kit/usage-actions.ts';
 import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
