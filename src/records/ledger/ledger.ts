@@ -484,13 +484,15 @@ export class Ledger {
     const isYubiHsm = this.devices.get(serial)?.device.adapter === 'yubihsm';
     const entries = [...this.keys()].filter((entry) => isDestroyedPair(entry) && !(isYubiHsm && entry.exportable));
     const pairs = entries.map(({ locator }) => locator);
-    const publicKeys = new Map<string, Set<string>>();
     const disabled = [...this.keys()].filter(
       ({ locator, isSwitchedOff }) => isSwitchedOff && locator.serial === serial && locator.class === 'private',
     );
-    for (const { mark } of [...entries, ...disabled])
-      if (mark?.fingerprint.method === 'public-key')
-        publicKeys.set(mark.by.salt, (publicKeys.get(mark.by.salt) ?? new Set<string>()).add(mark.fingerprint.value));
+    // The certificates of a moved key must still be beside its copy.
+    const uncopied = disabled.filter(({ arrival }) => arrival === undefined || arrival.kind === 'successor');
+    const publicKeys = {
+      ofHalves: publicKeysOf([...entries, ...disabled]),
+      ofAll: publicKeysOf([...entries, ...uncopied]),
+    };
     const ids = new Set(pairs.map(({ id }) => id));
     const labels = new Set(pairs.flatMap(({ id, label }) => (id === '' && label !== '' ? label : [])));
     const needed = new Set<string>();
@@ -614,23 +616,34 @@ export class Ledger {
 export const manifestsIn = ({ manifest, deks }: CurrentMigration): readonly ManifestRows[] =>
   [manifest, deks].filter((each) => each !== undefined);
 
-export type IsOfPair = (object: Pick<OtherObject, 'id' | 'label' | 'certifiedKeys'>) => boolean;
+export type IsOfPair = (
+  object: Pick<OtherObject, 'id' | 'label'> & Partial<Pick<OtherObject, 'kind' | 'certifiedKeys'>>,
+) => boolean;
 
-/**
- * This is outside the class, because a closure there would keep the ledger in memory. `publicKeys` maps each salt to
- * the fingerprints with that salt.
- */
+/** Maps each salt to the fingerprints with that salt. */
+type PublicKeys = ReadonlyMap<string, ReadonlySet<string>>;
+
+function publicKeysOf(entries: readonly KeyEntry[]): PublicKeys {
+  const publicKeys = new Map<string, Set<string>>();
+  for (const { mark } of entries)
+    if (mark?.fingerprint.method === 'public-key')
+      publicKeys.set(mark.by.salt, (publicKeys.get(mark.by.salt) ?? new Set<string>()).add(mark.fingerprint.value));
+  return publicKeys;
+}
+
+/** This is outside the class, because a closure there would keep the ledger in memory. */
 function isAmong(
   ids: ReadonlySet<string>,
   labels: ReadonlySet<string>,
-  publicKeys: ReadonlyMap<string, ReadonlySet<string>>,
+  { ofHalves, ofAll }: Readonly<Record<'ofHalves' | 'ofAll', PublicKeys>>,
 ): IsOfPair {
-  const isKnown = (spki: string): boolean =>
+  const isIn = (publicKeys: PublicKeys, spki: string): boolean =>
     [...publicKeys].some(([salt, values]) =>
       values.has(fingerprintOf('public-key', Buffer.from(salt, 'hex'), Buffer.from(spki, 'hex')).value),
     );
-  return ({ id, label, certifiedKeys = [] }) =>
-    (id === '' ? labels.has(label) : ids.has(id)) || certifiedKeys.some(isKnown);
+  return ({ kind, id, label, certifiedKeys = [] }) =>
+    (id === '' ? labels.has(label) : ids.has(id)) ||
+    certifiedKeys.some((spki) => isIn(kind === 'public-key' ? ofHalves : ofAll, spki));
 }
 
 /** An object that a check has missed on the new device is still needed when a key with its id is destroyed. */

@@ -56,7 +56,7 @@ export interface FoundStages {
   readonly obstacles: Obstacles;
   readonly versions: SeenVersions;
   /** Returns false for a certificate, public key or data object that nobody has to copy now. */
-  readonly isNeeded: (object: Locator & Pick<OtherObject, 'certifiedKeys'>) => boolean;
+  readonly isNeeded: (object: Locator & Parameters<IsOfPair>[0]) => boolean;
   /** The manifests of the migration, by the name of the stage that converts their files. */
   readonly manifests: ReadonlyMap<StageName, ListedManifest>;
   /** Sentences about the keys that wait for the vendor's tools, and about corrections that have come too late. */
@@ -332,7 +332,7 @@ export async function objectStages(
     const stage = { name: 'objects', playbook: await playbookOf(work, 'objects') } as const;
     const byName = groupBy(lone ?? [], ({ kind, id, label }) => listedName({ class: kind, id, label }));
     const isWanted = (object: Locator): boolean =>
-      byName.get(listedName(object))?.some(({ certifiedKeys }) => isNeeded({ ...object, certifiedKeys })) ??
+      byName.get(listedName(object))?.some(({ kind, certifiedKeys }) => isNeeded({ ...object, kind, certifiedKeys })) ??
       isNeeded(object);
     const objects = (await planStage(work, stage)).items.flatMap(({ action, source }) =>
       source.kind === 'key' && action !== 'duplicate' && isWanted(source.record.locator) ? source.record : [],
