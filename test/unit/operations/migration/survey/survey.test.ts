@@ -19,7 +19,7 @@ const key = (more: Partial<KeyRecord> = {}): KeyRecord => ({
 const plan = (playbook: string, blocks: readonly string[], ...items: Partial<PlanItem>[]): Plan =>
   ({
     head: { playbook, blocks },
-    items: items.map((item) => ({ ...item, source: { kind: 'key', record: key() } })),
+    items: items.map((item) => ({ ...item, source: { kind: 'key', record: key({ exportable: true }) } })),
   }) as unknown as Plan;
 
 interface Plans {
@@ -41,12 +41,15 @@ const CLONING = { condition: 'both are clones', command: 'vendor copy KEY' };
 
 it('does nothing for a key that is on the destination already, even if another playbook could move it', () => {
   const plans = [plan('a', [], { action: 'duplicate' }), plan('b', [], { action: 'move' })];
-  expect(routeOf(key(), { plans })).toMatchObject({ route: 'nothing', reason: 'is already on new' });
+  expect(routeOf(key({ exportable: true }), { plans })).toMatchObject({
+    route: 'nothing',
+    reason: 'is already on new',
+  });
 });
 
 it('takes the playbook that works if another one is blocked', () => {
   const plans = [plan('a', ['new is full'], { action: 'move' }), plan('b', [], { action: 'move' })];
-  expect(routeOf(key(), { plans })).toMatchObject({ route: 'move', by: 'b', to: 'new' });
+  expect(routeOf(key({ exportable: true }), { plans })).toMatchObject({ route: 'move', by: 'b', to: 'new' });
 });
 
 it('needs another plan only while an exportable key that is not public has no route', () => {
