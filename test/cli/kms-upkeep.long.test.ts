@@ -72,6 +72,12 @@ test('a new migrate enables a key that a rollback has disabled, but none that pe
   expect(await describeKey(fixture, ALIAS)).toMatchObject({ KeyId, KeyState: 'Enabled' });
   expect(await describeKey(fixture, other)).toMatchObject({ KeyState: 'Disabled' });
   expect((await ask(fixture, 'ListKeys', {})).Keys).toHaveLength(2);
+
+  // The key still belongs to the run that has created it.
+  expect(await screenOf(fixture, 'rollback', '--dry-run')).toMatch(/^exit 3: .*has only enabled its copy again/s);
+  await fixture.json(0, 'rollback', run, '--yes', '--override', 'the pilot has ended');
+  expect(await describeKey(fixture, KeyId)).toMatchObject({ KeyState: 'PendingDeletion' });
+  expect((await fixture.json(0, 'overview')).counts).toMatchObject({ moved: 0 });
 });
 
 test('a use that is reported after the first part of a rollback enables the key again', async () => {

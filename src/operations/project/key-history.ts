@@ -6,6 +6,7 @@ import { factLines } from '../../records/plans/facts.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
 import { rewritesRequests } from '../../records/plans/rewriting.ts';
 import { workOf } from '../../records/plans/work.ts';
+import { hasOnlyResumed } from '../../workflows/calls/pause-calls.ts';
 import { runsIn } from './find-run.ts';
 import { readRun } from './read-run.ts';
 
@@ -20,9 +21,11 @@ export async function laterCopies(home: string, run: string): Promise<ReadonlyMa
       const plan = journal.head().plan as PlanHead;
       const isRetiring = workOf(plan).kind === 'retire';
       const generating = rewritesRequests(plan) ? generatingItems(journal, plan) : undefined;
+      const isImporting = factLines(plan.each, 'service-copy').length > 0;
       for await (const { target, item } of journal.items(['migrated', 'replaced', 'needs-attention'])) {
         // A successor that only got a new CSR still belongs to the run that has generated it.
         if (generating?.has(item.index) === false && !item.refutes) continue;
+        if (isImporting && hasOnlyResumed(journal, item.index)) continue;
         if (isRetiring && item.source.kind === 'key') copies.set(locatorName(item.source.record.locator), later);
         const key = { kind: 'key', ...(target as object | null) };
         if (isKeyRef(key) && key.locator !== undefined) copies.set(locatorName(key.locator), later);

@@ -6,6 +6,7 @@
 import type { Outputs } from '../../device/adapter.ts';
 import type { Step } from '../../playbook/model.ts';
 import type { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import type { Journal } from '../../records/journal/journal.ts';
 import { type DeletingRun, deleteObject } from './delete-object.ts';
 
 /** Returns null if all calls have succeeded, or else the first error. */
@@ -24,4 +25,11 @@ export async function callPause(
     if (failure !== null) return failure;
   }
   return null;
+}
+
+/** True if the run has resumed an object that it has not created. That object still belongs to an earlier run. */
+export function hasOnlyResumed(journal: Pick<Journal, 'entries'>, item: number): boolean {
+  const intents = [...journal.entries({ kinds: ['intent'], scopes: ['each', 'undo'], item })];
+  const calls = intents.flatMap(({ entry }) => (entry.kind === 'intent' ? entry.call.step : []));
+  return calls.map((name) => name.split(' ')).some(([what, step = '']) => what === 'resume' && !calls.includes(step));
 }

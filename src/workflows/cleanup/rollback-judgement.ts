@@ -23,6 +23,7 @@ import { itemName, type PlanItem } from '../../records/plans/model.ts';
 import { workOf } from '../../records/plans/work.ts';
 import { compareKeys, sideOf, verificationOf } from '../calls/comparison.ts';
 import { describeObject } from '../calls/leftovers.ts';
+import { hasOnlyResumed } from '../calls/pause-calls.ts';
 import { withRetry } from '../calls/retry.ts';
 import { boundDevice, requireDevices, requireDevicesAfter } from '../calls/run-devices.ts';
 import { suspensionOf } from '../calls/suspension.ts';
@@ -120,6 +121,8 @@ export interface JudgeOptions {
   readonly restorations?: ReadonlyMap<string, Restoration>;
 }
 
+const ONLY_RESUMED = 'this run has only enabled its copy again, so roll back the earlier run that has created the copy';
+
 /**
  * Decides what happens to the objects of one key. Returns null if the run created none for this key, or has already
  * deleted them.
@@ -147,11 +150,12 @@ export async function judgeItem(run: JudgedRun, planned: StoredItem, options: Ju
     return keeping?.yieldsTo === yieldsTo ? keeping.reason : null;
   };
   const isPrepared = calls.length > 0 && item.source.kind === 'key' && item.source.preparedKey !== undefined;
-  if (recorded.length === 0 && unclear === null && !isPrepared && !isDeleted) return null;
+  const isIdle = recorded.length === 0 && unclear === null && !isPrepared && !isDeleted;
+  if (isIdle && !hasOnlyResumed(run.journal, item.index)) return null;
   let source: SourceKey | null = null;
   let creations: readonly RecordedCall[] = recorded;
   let overridden: string | null = null;
-  let stays = unclear ?? whyKept(recorded, 'nothing') ?? reasonToStay(run, item, recorded);
+  let stays = isIdle ? ONLY_RESUMED : (unclear ?? whyKept(recorded, 'nothing') ?? reasonToStay(run, item, recorded));
   const steps: Record<string, Outputs> = Object.fromEntries(calls.map(({ step, outputs }) => [step.id, outputs]));
   const newContext = (): SequenceContext =>
     itemContext(run, item, { source, prepared: { ...options.prepared, ...steps } });
@@ -436,7 +440,8 @@ async function isUnchanged(run: JudgedRun, context: SequenceContext, call: Recor
   const changed = (how: string) => new KeyferryError('key-stale', `it has changed${where} since: ${how}`);
   if (answer.state === 'ambiguous') throw changed(answer.reason);
   if (answer.state === 'unfinished') throw changed('it can no longer be used');
-  const [violation] = answer.violations;
+  // The journal has only the digest of an imported public key, which is compared with the other outputs.
+  const violation = answer.violations.find(({ code }) => code !== 'wrapping-key-swapped');
   if (violation !== undefined) throw changed(violation.message);
   for (const [name, value] of Object.entries(outputs)) {
     if (value === undefined || isSame(value, answer.outputs[name])) continue;
