@@ -23,6 +23,7 @@ const ISSUED = { isCertified: true };
 const ANCHOR = { isCertified: true, isTrustAnchor: true } as const;
 const ACCEPTED = { trust: { ...LATER, isOpen: false, statement: 'all verifiers have it' } };
 const UNCERTIFIED = { ...ISSUED, certificate: { ...LATER, isMissing: true } };
+const objected = (finding: Finding) => ({ objection: { ...LATER, finding, reason: '' } });
 
 /** A question that is due has an exclamation mark. */
 test.each<[...Row, place: string, questions: string]>([
@@ -56,6 +57,10 @@ test.each<[...Row, place: string, questions: string]>([
   ['aes', 'exportable', { to: 'vault' }, 'toDo', 'format'],
   ['rsa', 'moved', { facts: { hasOtherFormat: true } }, 'otherFormat', 'format'],
   ['rsa', 'moved', { facts: { hasOtherFormat: true }, choices: STATED }, 'moved', ''],
+
+  ['aes', 'moved', { facts: objected('unread-data') }, 'otherFormat', ''],
+  ['aes', 'moved', { facts: objected('unstarted-rotation') }, 'moved', ''],
+  ['aes', 'moved', { facts: objected('lost-use') }, 'needsAttention', ''],
 ])('%s, %s, %j: the place is %s, and people are asked for "%s"', async (type, state, more, place, questions) => {
   const { key, migration } = await recordedKey({ type, state, ...more });
   const needs = openNeedsOf({ name: key.view.locator, objection: ONLY_HERE, key }, { migration });

@@ -167,8 +167,16 @@ function hasArrivedByFolder({ receipt, packings, locator }: KeyEntry, ledger: Le
   });
 }
 
-/** A key that is still in use, or lacks only a second copy or a confirmed hash, has not failed or gone missing. */
-const HARMLESS_TASKS: readonly string[] = ['in-use', 'escrow-device', 'escrow', 'guessed-hash', 'old-versions'];
+/** A key that is still in use, or lacks only a second copy, a confirmation or a later setting, has not failed. */
+const HARMLESS_TASKS: readonly string[] = [
+  'in-use',
+  'escrow-device',
+  'escrow',
+  'guessed-hash',
+  'old-versions',
+  'limits',
+  'rotation',
+];
 
 function placeOf(key: AssessedKey): Place {
   const { arrival, outcome, finding, objection, retirement } = key;
@@ -178,6 +186,7 @@ function placeOf(key: AssessedKey): Place {
   const isDiscarded = key.discard !== undefined;
   if (outcome?.state === 'failed' || (isLost && !isDiscarded && outcome?.state !== 'open')) return 'needsAttention';
   if (finding === 'uncertified' || finding === 'open-data') return OPEN_PLACES[finding];
+  if (arrival === 'moved' && objection?.finding === 'unread-data') return 'otherFormat';
   const isFaulty = objection !== undefined && !HARMLESS_TASKS.includes(FINDINGS[objection.finding].task);
   if (arrival !== null && isFaulty) return 'needsAttention';
   // Open needs come first, so that a key with such a need is never shown as "retired".
