@@ -208,7 +208,7 @@ test('without a migration, step 1 only warns, and check and any destruction need
   await fixture.json(0, 'run', 'replace-signing-keys', '-i', 'folder=requests', '-i', 'subject=CN=ksk', '--yes');
   const { code, stdout, stderr } = await fixture.keyferry('run', 'retire-keys-1-stop-encrypting', '--yes');
   expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('Verifiers may still need signatures')]);
-  expect((await fixture.json(0, 'overview')).next).toMatch(/retire-keys-2.*trust=.*says NAME/);
+  expect((await fixture.json(0, 'overview')).next).toMatch(/retire-keys-2.*trust=.*says the NAME team/);
   await check(fixture, 0, 'source', 'target', '-i', `trust=${SAID}`);
   expect((await check(fixture, 5, 'source', 'target')).counts).toEqual({ 'open-trust': 1 });
 

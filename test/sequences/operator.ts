@@ -76,7 +76,7 @@ export class Operator {
   /** Returns the arguments of the command that the overview prints as Next, with a name in the place of NAME. */
   async suggestion(home: Home): Promise<readonly string[] | null> {
     const { next } = (await this.#referee.keyferry(home, ['overview', '--json'])).json;
-    return typeof next === 'string' ? wordsOf(next.replaceAll('says NAME', 'says Operations')).slice(1) : null;
+    return typeof next === 'string' ? wordsOf(next.replaceAll('NAME team', 'Operations team')).slice(1) : null;
   }
 
   /** Types a suggested command. If `migrate` or `retire` lacks signatures, the approvers sign for the next one. */

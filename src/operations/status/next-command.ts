@@ -403,5 +403,5 @@ function retiringPlaybook({ ledger }: KnownRuns, places: Places): string | null 
 function trustInput(keys: readonly AssessedKey[]): string {
   const [statement, ...others] = new Set(keys.flatMap((key) => acceptedTrust(key) ?? []));
   const isOpen = others.length > 0 || keys.some((key) => taskAfterPlaybooks(key) === 'trust');
-  return inputOf('trust', isOpen ? 'nobody needs their signatures, says NAME' : statement);
+  return inputOf('trust', isOpen ? 'Nobody needs signatures of the old keys, says the NAME team' : statement);
 }

@@ -83,4 +83,4 @@ export const playbookFor = (name: ShippedName, route: Route, more = ''): string 
   `${name}${devicesOf(route)}${inputOf('prefix', route.prefix ?? '')}${more}`;
 
 /** The operator replaces NAME. keyferry refuses the placeholder. */
-export const NOTHING_ELSE = inputOf('elsewhere', 'nothing, says NAME');
+export const NOTHING_ELSE = inputOf('elsewhere', 'No other data needs the old keys, says the NAME team');

@@ -28,7 +28,7 @@ export interface Job {
 }
 
 /** The operator puts a name into the statement that the overview suggests. */
-const signed = (command: string | null): string | null => command?.replace('says NAME', 'says Operations') ?? null;
+const signed = (command: string | null): string | null => command?.replaceAll('NAME team', 'Operations team') ?? null;
 
 export class WholeMigration {
   readonly dir = temporaryFolder();
