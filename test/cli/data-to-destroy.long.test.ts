@@ -39,7 +39,7 @@ const signed = preparedOnce(async () => {
   );
   await fixture.retire(4, 2);
   fixture.describe(decisions('destroy'));
-  await fixture.keyferry('retire', '--step', '2', '--yes');
+  expect((await fixture.keyferry('retire', '--step', '2', '--yes')).stdout).toMatch(/record +1 data object +password/);
   expect(waits(await fixture.retire(4, 3))).toEqual(['step']);
   await atDay(31, async () => {
     expect(waits(await fixture.retire(4, 3))).toEqual(['signatures']);
@@ -53,7 +53,9 @@ test('step 3 deletes it after the statement, the waiting time and the signatures
   const fixture = await signed();
   const folder = join(fixture.dir, readdirSync(fixture.dir).find((name) => name.startsWith('signing-')) ?? '');
   const [text = ''] = readdirSync(folder).filter((name) => name.endsWith('.txt'));
-  expect(readFileSync(join(folder, text), 'utf8').replaceAll(/\s+/g, ' ')).toContain('For 1 data object ("password")');
+  expect(readFileSync(join(folder, text), 'utf8').replaceAll(/\s+/g, ' ')).toMatch(
+    /For 1 data object \("password"\).* 1 data object \(password\) cannot be disabled/,
+  );
   await atDay(31, () => fixture.retire(0, 3));
   expect(await counts(fixture)).toEqual([0, 1]);
   await atDay(31, () => fixture.json(0, 'check'));

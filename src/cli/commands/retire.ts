@@ -5,6 +5,7 @@ import { type RetireOptions, retire as retireKeys } from '../../operations/migra
 import type { MigrationDocument } from '../../operations/report/documents.ts';
 import { quantity } from '../../primitives/encoding/quantities.ts';
 import { KeyferryError } from '../../primitives/errors/keyferry-error.ts';
+import { retiredNoun } from '../../records/plans/work.ts';
 import type { Shell } from '../shell.ts';
 import { canAsk } from '../terminal/prompt.ts';
 import { retiredAmount } from '../views/migration-groups.ts';
@@ -19,7 +20,7 @@ function questionOf({ stages: [plan], from }: MigrationDocument): string {
   if (stage === 'retire-1') return `Step 1: stop encrypting and signing with ${keys}?`;
   if (stage === 'retire-3') return `Step 3: destroy ${keys} for ever?`;
   if (workingKeys === 0) return `Step 2: disable ${keys}?`;
-  const record = `record that no application uses ${quantity(workingKeys, 'key')}`;
+  const record = `record that no application uses ${quantity(workingKeys, retiredNoun(workingKeys, plan.dataObjects))}`;
   return workingKeys === summary.move ? `Step 2: ${record} on ${from}?` : `Step 2: disable ${keys}, and ${record}?`;
 }
 

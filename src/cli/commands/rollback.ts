@@ -58,6 +58,7 @@ export async function rollback(
       allItems: options.items,
       kind: workOf(plan).undoes,
       noun: nounOf(plan),
+      nameOf: (role) => plan.devices.find((device) => device.role === role)?.name ?? role,
       owesManifest: owesManifest(record),
     });
     const [keys, staying] = [

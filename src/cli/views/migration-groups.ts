@@ -9,6 +9,7 @@ import { groupBy } from '../../primitives/lists-by-key.ts';
 import { comparableName } from '../../records/plans/key-list.ts';
 import { GET_NEW_CSR } from '../../records/plans/rewriting.ts';
 import { inWaveOrder } from '../../records/plans/wave-order.ts';
+import { retiredNoun } from '../../records/plans/work.ts';
 import type { Styles } from '../terminal/styles.ts';
 import type { Group } from './components/groups.ts';
 
@@ -64,7 +65,9 @@ function detailsOf(stage: StageDocument, { cutOver, allowPlaintext, verbose }: G
 }
 
 /** Public keys encrypt too, so step 1 changes some of them. No total counts them as keys. */
-export function retiredAmount({ summary, publicKeys, stage, workingKeys = 0 }: StageDocument): [number, string] {
+export function retiredAmount(document: StageDocument): [number, string] {
+  const { summary, publicKeys, stage, workingKeys = 0, dataObjects } = document;
+  if (stage === 'retire-3') return [summary.move - publicKeys, retiredNoun(summary.move - publicKeys, dataObjects)];
   const changed = summary.move - (stage === 'retire-2' ? workingKeys : 0);
   return changed > 0 && changed === publicKeys ? [publicKeys, 'public key'] : [changed - publicKeys, 'key'];
 }
@@ -84,7 +87,13 @@ function groupsOfStage(stage: StageDocument, options: GivenOptions): readonly Gr
   const recorded = stage.stage === 'retire-2' ? workingKeys : 0;
   return [
     recorded > 0 ? { ...main, names: [] } : main,
-    { title: 'record', count: recorded, noun: 'key', names: many === 0 ? examples : [], remark: unused },
+    {
+      title: 'record',
+      count: recorded,
+      noun: retiredNoun(recorded, stage.dataObjects),
+      names: many === 0 ? examples : [],
+      remark: unused,
+    },
     { title: 'skip', count: summary.duplicate, names: [], ...unchanged },
   ];
 }

@@ -34,6 +34,8 @@ interface ViewOptions {
   readonly allItems: boolean;
   readonly kind: keyof typeof KINDS;
   readonly noun: string;
+  /** Items name a device by its role in the playbook, which may be the name of another device. */
+  readonly nameOf: (role: string) => string;
   /** True if an earlier rollback could not write the new manifest. */
   readonly owesManifest?: boolean;
 }
@@ -109,10 +111,8 @@ const IN_USE = [
 
 const STOP_FIRST = ['First stop the applications that use these files.'];
 
-type Kind = ViewOptions['kind'];
-
 /** Returns a verb for the row of the item, and what it applies to or why. */
-function wordsOf(item: RollbackItem, kind: Kind): readonly [verb: string, remark: string] {
+function wordsOf(item: RollbackItem, { kind, nameOf }: ViewOptions): readonly [verb: string, remark: string] {
   const { stays, objects, pausedUntil } = item;
   if (stays !== null) return [item.isResumed ? 'enable again' : item.isRestoration ? 'keep changed' : 'keep', stays];
   if (item.isRestoration) return ['restore', objects.map(({ object }) => object).join('; ')];
@@ -123,26 +123,26 @@ function wordsOf(item: RollbackItem, kind: Kind): readonly [verb: string, remark
   if (objects.length === 0) return ['record', 'this is undone already'];
   const { verb, what } = KINDS[kind];
   if (kind !== 'copies') return [verb, what];
-  const devices = [...new Set(objects.map(({ device }) => device))].join(' and ');
+  const devices = [...new Set(objects.map(({ device }) => nameOf(device)))].join(' and ');
   return [verb, `${what} on ${devices}${item.isScheduled ? ' will be scheduled for deletion' : ''}`];
 }
 
 async function showText(screen: Screen, items: AsyncIterable<RollbackItem>, options: ViewOptions): Promise<Tally> {
-  const [{ styles }, { kind, noun, allItems }] = [screen, options];
+  const [{ styles }, { kind, noun, allItems, nameOf }] = [screen, options];
   const tally = new Tally();
   const byVerb = new Map<string, Reasons>();
   const rows: (readonly Cell[])[] = [];
   for await (const item of items) {
     tally.add(item);
     const { objects, stays, overridden, name = item.label } = item;
-    const [title, remark] = wordsOf(item, kind);
+    const [title, remark] = wordsOf(item, options);
     const paint = stays !== null ? styles.yellow : title === 'delete' ? styles.red : styles.green;
     const overriding = overridden === undefined ? '' : `OVERRIDDEN: ${overridden}; `;
     const reasons = byVerb.get(title) ?? new Reasons({ title, paint, noun });
     byVerb.set(title, reasons);
     reasons.add(name, overriding + remark);
     if (!allItems) continue;
-    const details = stays ?? (objects.map(({ device, object }) => `${device}: ${object}`).join('; ') || remark);
+    const details = stays ?? (objects.map(({ device, object }) => `${nameOf(device)}: ${object}`).join('; ') || remark);
     rows.push([name, paintedCell(title, paint), screen.withOptions(overriding + details)]);
   }
   await showTable(screen, [LABEL, { title: 'ROLLBACK' }, { title: 'REASON, OR OBJECTS', wraps: true }], rows);

@@ -15,7 +15,7 @@ import { quantity, time } from '../../primitives/encoding/quantities.ts';
 import { quotedPath } from '../../primitives/encoding/shell-word.ts';
 import { operatorError } from '../../primitives/errors/or-error.ts';
 import type { PlanHead } from '../../records/plans/model.ts';
-import { nounOf, workOf } from '../../records/plans/work.ts';
+import { nounOf, retiredNoun, workOf } from '../../records/plans/work.ts';
 import { displayWidth, escapeControls } from '../terminal/display-width.ts';
 import { resultLines, type Screen } from '../terminal/screen.ts';
 import { failureJson, failureText } from './failure-view.ts';
@@ -67,7 +67,8 @@ export async function showTaken(screen: Screen, taken: TakenSignatures, isJson: 
 
 export function questionAfterRound(plan: PlanHead): string {
   const { kind, verbs } = workOf(plan);
-  const items = quantity(plan.summary.move, nounOf(plan));
+  const { summary, workingKeys } = plan;
+  const items = quantity(summary.move, workingKeys ? retiredNoun(summary.move, workingKeys.dataObjects) : nounOf(plan));
   const work = kind === 'destroy' ? `Destroy ${items} for ever?` : `${items} will ${verbs.will}. Go ahead?`;
   return `The approvers have signed. ${work}`;
 }

@@ -3,7 +3,7 @@
 import { summaryJson } from '../../operations/report/json.ts';
 import { isOver, nothingLeft, retryable } from '../../operations/status/run-record.ts';
 import { missedCount } from '../../plan/selection/missed-keys.ts';
-import { count, duration, quantity } from '../../primitives/encoding/quantities.ts';
+import { count, duration, quantity, time } from '../../primitives/encoding/quantities.ts';
 import { lastingPhrases } from '../../records/ledger/lasting-facts.ts';
 import { isEnding, isHeld, readReason } from '../../records/plans/causes.ts';
 import { factLines, isUnwrittenManifest } from '../../records/plans/facts.ts';
@@ -52,10 +52,10 @@ export function resultText(result: RunResult, { styles }: Screen): string[] {
   const text = isCutOff ? 'Interrupted' : isIncomplete ? 'Incomplete' : phase;
   const isGood = state === 'done' && counts.failed + counts.needsAttention === 0 && !isIncomplete;
   const word = isGood ? styles.green(text) : styles.yellow(text);
-  const time = `${isOver(state) && !isIncomplete && !result.paused ? 'in' : 'after'} ${duration(result.seconds)}`;
+  const taken = `${isOver(state) && !isIncomplete && !result.paused ? 'in' : 'after'} ${duration(result.seconds)}`;
   const lasting = lastingPhrases(result, NAMED_LASTING).map((phrase) => styles.yellow(escapeControls(phrase)));
   const lines = [
-    `${word} ${time}: ${[countsText(result, styles), ...lasting].join(', ')}  ${styles.dim(`run ${run}`)}`,
+    `${word} ${taken}: ${[countsText(result, styles), ...lasting].join(', ')}  ${styles.dim(`run ${run}`)}`,
   ];
   const trial = workOf(plan).kind === 'try' ? [TRIAL] : [];
   const idle = state === 'done' && !isIncomplete ? nothingLeft(result) : null;
@@ -85,7 +85,7 @@ function droppedLines({ dropped = 0, plan }: RunResult): string[] {
 
 function pausedLines({ paused }: RunResult): string[] {
   if (paused === undefined) return [];
-  const when = paused.untilMs === 0 ? 'in an hour' : `after ${new Date(paused.untilMs).toISOString()}`;
+  const when = paused.untilMs === 0 ? 'in an hour' : `after ${time(paused.untilMs)}`;
   return [
     `${quantity(paused.keys, 'copy is', 'copies are')} disabled, and not deleted yet, because a use can be reported an hour late.`,
     `Repeat the rollback ${when}, or finish it now with --override REASON.`,

@@ -353,7 +353,7 @@ async function sameness(old: OldKey, { holder, copy, key, match, known, isStillS
   const wasSource = known !== undefined && known.state !== 'lost' ? await old.wasSourceOf(known) : undefined;
   if (wasSource === false)
     return noSubstitute('other-key', `it has other material than the key that was copied to ${name}`);
-  const run = `run ${known?.by.run}${known?.at === undefined ? '' : ` on ${new Date(known.at).toISOString().slice(0, 10)}`}`;
+  const run = `run ${known?.by.run}`;
   // A key service cannot compare some keys after their import. But their material cannot change either, so the
   // comparison of the run is still valid.
   if (isOwn && wasSource !== undefined && known?.kind === 'service-copy' && known.isCompared)

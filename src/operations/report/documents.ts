@@ -524,6 +524,8 @@ export interface StageDocument {
   readonly publicKeys: number;
   /** The number of keys in `summary.move` that cannot be disabled. Absent if there are none. */
   readonly workingKeys?: number;
+  /** The number of data objects among `workingKeys`. Absent if there are none. */
+  readonly dataObjects?: number | undefined;
   /** Sentences about the objects that no key takes along. */
   readonly leftBehind: readonly string[];
   readonly exposesPlaintext: boolean;

@@ -12,6 +12,7 @@ import { groupBy } from '../../primitives/lists-by-key.ts';
 import type { Ledger } from '../../records/ledger/ledger.ts';
 import { doubtsAbout, useAmong, usesSinceStep2 } from '../../records/ledger/usage-record.ts';
 import type { PlanHead, PlanItem } from '../../records/plans/model.ts';
+import { retiredNoun } from '../../records/plans/work.ts';
 
 const NAMED = 3;
 
@@ -31,12 +32,17 @@ export async function workingKeysIn(
     const names = recordsOf(group).map(shownName);
     const [keeps, has] = names.length === 1 ? ['keeps', 'has'] : ['keep', 'have'];
     const fate = isStating ? `${keeps} working, so ${NO_WARNING}` : `${has} worked until now`;
-    return `${quantity(names.length, 'key')} (${firstNames(names, NAMED)}) cannot be disabled, and ${fate}. The operator says that no application uses ${names.length === 1 ? 'it' : 'them'}: "${text}"`;
+    return `${quantity(names.length, retiredNoun(names.length, countData(group)))} (${firstNames(names, NAMED)}) cannot be disabled, and ${fate}. The operator says that no application uses ${names.length === 1 ? 'it' : 'them'}: "${text}"`;
   });
   const source = over?.kind === 'keys' ? devices.get(over.from) : undefined;
   const doubts = source === undefined ? [] : await logNotes(source, isStating ? [] : recordsOf(items), ledger);
   const uses = source === undefined ? [] : await loggedUses(source, recordsOf(items), ledger);
-  return { count: items.length, sentences: [...statements, ...uses, ...doubts] };
+  const dataObjects = countData(items);
+  return {
+    count: items.length,
+    ...(dataObjects > 0 && { dataObjects }),
+    sentences: [...statements, ...uses, ...doubts],
+  };
 }
 
 /** A new statement has answered these uses, but the data that they have produced may still exist. */
@@ -55,6 +61,9 @@ async function loggedUses(source: BoundDevice, keys: readonly KeyRecord[], ledge
 
 const recordsOf = (items: readonly PlanItem[]): readonly KeyRecord[] =>
   items.flatMap(({ source }) => (source.kind === 'key' ? source.record : []));
+
+const countData = (items: readonly PlanItem[]): number =>
+  recordsOf(items).filter((each) => each.class === 'data').length;
 
 /** Says what the audit log cannot show since step 2 of these keys. Without keys, it speaks of the log as it is now. */
 export async function logNotes(

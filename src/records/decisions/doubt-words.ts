@@ -8,7 +8,7 @@ import type { Doubt } from './statements.ts';
 const FACTS: Readonly<Record<Exclude<Doubt['standing'], 'no-statement' | 'ambiguous'>, string>> = {
   'other-object': 'does not cover a key that has appeared since, or has taken the name of another one',
   withdrawn: 'was withdrawn, because a command here or on another computer has read the migration without it',
-  'other-route': 'was made when this key was still to have a copy or a successor that it does not have now',
+  'other-route': 'may be from a time when this key was to get a copy or a successor, which it does not have now',
   'other-successor': 'was made for another key or successor',
 };
 

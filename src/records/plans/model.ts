@@ -257,7 +257,12 @@ export interface PlanHead extends StoredWarnings {
   /** The statements of the items about trust, as sentences for the approvers. Absent if there are none. */
   readonly trustStatements?: readonly string[];
   /** Set if the plan retires keys that cannot be disabled: their number, and sentences for the approvers. */
-  readonly workingKeys?: { readonly count: number; readonly sentences: readonly string[] };
+  readonly workingKeys?: {
+    readonly count: number;
+    /** The number of data objects among them. Absent if there are none. */
+    readonly dataObjects?: number;
+    readonly sentences: readonly string[];
+  };
   /** For a plan that destroys keys: sentences that count what the gate has relied on. Approvers sign them. */
   readonly grounds?: readonly string[];
   /** The attributes that will differ on the copies. Absent if there are none, and in plans of earlier releases. */

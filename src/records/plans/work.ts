@@ -101,6 +101,10 @@ export function workSteps<Step extends { readonly id: string }>(head: Steps, ste
 
 export const nounOf = (head: Steps): Work['noun'] => workOf(head).noun;
 
+/** A retirement takes the data objects with the disposition `destroy` together with the keys. */
+export const retiredNoun = (total: number, dataObjects = 0): string =>
+  dataObjects === 0 ? 'key' : dataObjects === total ? 'data object' : 'object';
+
 /** A key is not retired yet while it still decrypts. */
 export const RETIREMENT_STEPS = {
   'decryption-off': verbs('Disable', 'disabled', 'Disabling keys'),

@@ -96,16 +96,20 @@ const SINCE: readonly { readonly minor: number; readonly mask: bigint }[] = [
 const unknownTo = (hsm: YubiHsm): bigint =>
   SINCE.reduce((all, { minor, mask }) => (hsm.isFirmwareAtLeast(2, minor) ? all : all | mask), 0n);
 
-/** Source: the table of capabilities in lib/yubihsm.h of Yubico/yubihsm-shell, from 2.6.0 to 2.7.2. */
-const WRONG_BITS =
-  ' (yubihsm-shell before 2.7.3 sets wrong bits for public wrap keys; create the key with a newer one)';
+/**
+ * Sources: the table of capabilities in lib/yubihsm.h of Yubico/yubihsm-shell, from 2.6.0 to 2.7.2, and src/main.rs of
+ * Yubico/yubihsm-setup, which deletes the factory's authentication key, and delegates these capabilities to no other.
+ */
+const WAYS_TO_RSA_WRAP =
+  ' (yubihsm-shell before 2.7.3 sets wrong bits for public wrap keys, so create the key with a newer one; if no login' +
+  ' may grant that, as after yubihsm-setup, restore a backup on another YubiHSM, and move the keys from there)';
 
 /** Returns null if the session has all these capabilities. */
 export function sessionLacks(hsm: YubiHsm, ...names: readonly CapabilityName[]): string | null {
   const has = hsm.authority.capabilities | unknownTo(hsm);
   const lacking = names.filter((name) => !hasCapability(has, name));
   if (lacking.length === 0) return null;
-  const cause = lacking.some((name) => name.endsWith('-public-wrap-key')) ? WRONG_BITS : '';
+  const cause = lacking.some((name) => name.endsWith('-public-wrap-key')) ? WAYS_TO_RSA_WRAP : '';
   return `${session(hsm)} lacks ${lacking.join(', ')}${cause}`;
 }
 

@@ -326,7 +326,7 @@ export function stageDocument(
     keyNotes: notable.counted,
     stageNotes: [...first, ...notable.rest],
     publicKeys: moving.filter(({ source }) => source.kind === 'key' && source.record.class === 'public').length,
-    ...(head.workingKeys && { workingKeys: head.workingKeys.count }),
+    ...(head.workingKeys && { workingKeys: head.workingKeys.count, dataObjects: head.workingKeys.dataObjects }),
     leftBehind: (head.warningCauses ?? []).flatMap((cause) => (cause.code === 'left-behind' ? cause.objects : [])),
     exposesPlaintext: head.exposesPlaintext,
     quorum: Math.max(
