@@ -80,6 +80,24 @@ test('a new migrate enables a key that a rollback has disabled, but none that pe
   expect((await fixture.json(0, 'overview')).counts).toMatchObject({ moved: 0 });
 });
 
+test('the rollback of a run that has only added an alias says that the copy stays', async () => {
+  const [fixture] = await migrated(1);
+  await fixture.json(0, 'run', 'to-kms', '-i', 'alias_prefix=alias/further/', '--yes');
+  const { run } = await fixture.json<{ run: string }>(0, 'status');
+  expect(await screenOf(fixture, 'rollback', run, '--yes')).toMatch(/trim +1 key/);
+  expect((await fixture.json(0, 'overview')).counts).toMatchObject({ toDo: 0, needsAttention: 0 });
+});
+
+test('a wrapping key that a playbook has left does not stop its rollback, whose screen names the devices', async () => {
+  const account = simulated('account', 'kms', `, quotas: ${JSON.stringify(NO_QUOTAS)}`);
+  const fixture = new MigrationFixture(simulated('source', 'pkcs11') + account);
+  await fixture.fill('app-', 1);
+  const { stdout: shipped } = await fixture.keyferry('playbooks', 'to-kms');
+  fixture.write('own.yaml', shipped.slice(0, shipped.indexOf('\nafter-each:')));
+  await fixture.keyferry('run', 'own.yaml', '--device', 'target=account', '--yes');
+  expect(await screenOf(fixture, 'rollback', '--dry-run', '--items')).toMatch(/^exit 0: .*disable +account: alias/s);
+});
+
 test('a use that is reported after the first part of a rollback enables the key again', async () => {
   const [fixture, run] = await migrated(1);
   await fixture.json(4, 'rollback', run, '--yes');

@@ -369,7 +369,7 @@ soakTest(
           `junk-0001 aes-256 .* Old \\S+ Decisions ${decided} Other data under the old key: nothing, unlike …`,
         ),
       );
-      expect(page).not.toMatch(/web-0001|says Treasury|failed or missing/);
+      expect(page).not.toMatch(/web-0001|says Treasury|failed, missing/);
     };
     await expectDecisions();
 

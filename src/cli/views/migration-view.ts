@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import type { MigrationDocument, OpenTask, StageDocument } from '../../operations/report/documents.ts';
 import { briefOf } from '../../operations/status/task-words.ts';
 import { isConverting } from '../../playbook/stages.ts';
-import { count, quantity } from '../../primitives/encoding/quantities.ts';
+import { quantity } from '../../primitives/encoding/quantities.ts';
 import { firstNames } from '../../primitives/encoding/wording.ts';
 import { groupBy } from '../../primitives/lists-by-key.ts';
 import { LATER_EFFECTS } from '../../records/plans/effects.ts';
@@ -119,9 +119,9 @@ export class MigrationView {
     const title = `Migration ${migration}: ${from} to ${to}${wave === null ? '' : `, wave ${wave}`}`;
     const mark =
       simulated.length === 0 ? '' : `  ${styles.yellow(escapeControls(`SIMULATED: ${simulated.join(', ')}`))}`;
-    const states = Object.entries(KEY_STATES).flatMap(([name, words]) => {
+    const states = Object.entries(KEY_STATES).flatMap(([name, [one, several = one]]) => {
       const many = standing?.[name as keyof typeof KEY_STATES] ?? 0;
-      return many === 0 ? [] : `${count(many)} ${words}`;
+      return many === 0 ? [] : quantity(many, one, several);
     });
     return this.#unsaid([
       styles.bold(escapeControls(title)) + mark,
@@ -187,14 +187,15 @@ export class MigrationView {
 /** The rows of their stages name the options for these tasks. */
 const IN_ROWS: readonly string[] = ['plaintext', 'file-cut-over'];
 
+/** Each state has its words for one key, and for several if they differ. */
 const KEY_STATES = {
-  inUse: 'still encrypt or sign',
-  decryptOnly: 'only decrypt or verify',
-  switchedOff: 'disabled',
-  working: 'still work, and cannot be disabled',
-  statedUnused: 'still work, but are stated to be unused',
-  destroyed: 'destroyed',
-  stillNeeded: 'still needed',
+  inUse: ['still encrypts or signs', 'still encrypt or sign'],
+  decryptOnly: ['only decrypts or verifies', 'only decrypt or verify'],
+  switchedOff: ['disabled'],
+  working: ['still works, and cannot be disabled', 'still work, and cannot be disabled'],
+  statedUnused: ['still works, but is stated to be unused', 'still work, but are stated to be unused'],
+  destroyed: ['destroyed'],
+  stillNeeded: ['still needed'],
 } as const;
 
 function notesOf(

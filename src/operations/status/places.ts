@@ -18,5 +18,5 @@ export const PLACES = {
   cannotLeave: { name: 'non-exportable', style: 'cannot-leave', symbol: '▒', colour: 'red' },
   leftOut: { name: 'left out', style: 'left-out', symbol: '░', colour: 'yellow' },
   toDo: { name: 'only on the old device', style: 'to-do', symbol: '░', colour: 'dim' },
-  needsAttention: { name: 'failed or missing', style: 'failed', symbol: 'x', colour: 'red' },
+  needsAttention: { name: 'failed, missing or incomplete', style: 'failed', symbol: 'x', colour: 'red' },
 } as const satisfies Record<Place, object>;

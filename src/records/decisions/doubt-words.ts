@@ -18,8 +18,10 @@ export function whyNotCounting({ answer, standing }: Doubt): string {
   const where = place === undefined ? `under "${kind}"` : `in ${place}`;
   if (standing === 'no-statement')
     return `the text ${JSON.stringify(value)} ${where} does not count, because ${whyNoAnswer(value, kind)}; correct or delete it`;
-  if (standing === 'ambiguous')
-    return `the name ${where} fits several keys, so it covers none of them; use a label, an id or a PKCS#11 URI that only one key has`;
+  if (standing === 'ambiguous') {
+    const again = isStatementKind(kind) ? "today's date" : 'a new decision-reason';
+    return `the name ${where} fits several keys, or did so at first, so it covers none of them; write it again with ${again}, and with a label, an id or a PKCS#11 URI that only one key has`;
+  }
   if (isStatementKind(kind))
     return `the statement ${where} ${FACTS[standing]}; ask its owner, and write it again with today's date or in other words`;
   const way =

@@ -21,12 +21,19 @@ export function writesIntoFolder({ each, afterEach = [] }: Pick<PlanHead, 'each'
   return steps.some(({ effect }) => effect !== 'read');
 }
 
+/** Returns the steps that create the key of a service for an import. The import itself may be a repeated one. */
+export function serviceKeyLines(each: PlanHead['each']): PlanHead['each'] {
+  const [line] = factLines(each, 'service-copy');
+  const untilImport = line === undefined ? [] : each.slice(0, each.indexOf(line) + 1);
+  return untilImport.filter(({ device, effect }) => device === line?.device && effect === 'create');
+}
+
 /**
  * True if the calls for an item have only added something to a copy that was there already, such as its certificates.
  * Their rollback leaves that copy. `called` has the ids of the steps that have changed a device.
  */
 export function onlyCompletesCopy(each: PlanHead['each'], called: readonly string[]): boolean {
-  const copying = factLines(each, 'copy');
+  const copying = [...factLines(each, 'copy'), ...serviceKeyLines(each)];
   if (copying.length === 0 || copying.some(({ id }) => called.includes(id))) return false;
   const later = each.slice(each.findLastIndex((line) => copying.includes(line)) + 1);
   return later.some(({ id }) => called.includes(id));

@@ -3,7 +3,7 @@
  * compares the words.
  */
 import type { Fact } from '../../device/action-spec.ts';
-import { factLines } from './facts.ts';
+import { factLines, serviceKeyLines } from './facts.ts';
 import type { PlanHead, PlanItem, PlanStepLine } from './model.ts';
 
 /** A `package` run wraps keys into files. A run is `other` if none of its steps establishes a fact about an item. */
@@ -128,10 +128,8 @@ export function retirementStep(head: Steps): keyof typeof RETIREMENT_STEPS | und
 
 /** True if the plan imports material into keys that a key service already has, for example to renew them. */
 export function fillsExistingKeys({ each }: Steps): boolean {
-  const [line] = factLines(each, 'service-copy');
-  if (line === undefined || workOf({ each }).kind !== 'move') return false;
-  const untilImport = each.slice(0, each.indexOf(line) + 1);
-  return !untilImport.some(({ device, effect }) => device === line.device && effect === 'create');
+  const isImporting = factLines(each, 'service-copy').length > 0 && workOf({ each }).kind === 'move';
+  return isImporting && serviceKeyLines(each).length === 0;
 }
 
 /**

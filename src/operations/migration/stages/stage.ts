@@ -302,6 +302,9 @@ export function stageDocument(
   const notes = new KeyNotes(noun);
   const moving = items.filter(({ action }) => action === 'move');
   for (const item of moving) notes.add(itemName(item), item.notes);
+  // No total counts the public keys of step 1, so they are examples only if nothing else changes.
+  const counted = moving.filter(({ source }) => source.kind !== 'key' || source.record.class !== 'public');
+  const shown = [counted, moving].find(({ length }) => length > 0) ?? items.filter(({ action }) => action === 'block');
   return {
     stage: name,
     playbook: head.playbook,
@@ -309,9 +312,7 @@ export function stageDocument(
     noun,
     will: onlyWritesRequests({ input }) ? GET_NEW_CSR : workOf(head).verbs.will,
     summary,
-    examples: (moving.length > 0 ? moving : items.filter(({ action }) => action === 'block'))
-      .slice(0, EXAMPLES)
-      .map(itemName),
+    examples: shown.slice(0, EXAMPLES).map(itemName),
     ...wavesOf(moving),
     renamed: moving.filter((item) => newNameOf(item, described)).length,
     effects: lastingEffectLines(head.effects),
@@ -325,7 +326,7 @@ export function stageDocument(
     notable: { differences: notableDifferences(head), notes: [...first, ...notable.sentences] },
     keyNotes: notable.counted,
     stageNotes: [...first, ...notable.rest],
-    publicKeys: moving.filter(({ source }) => source.kind === 'key' && source.record.class === 'public').length,
+    publicKeys: moving.length - counted.length,
     ...(head.workingKeys && { workingKeys: head.workingKeys.count, dataObjects: head.workingKeys.dataObjects }),
     leftBehind: (head.warningCauses ?? []).flatMap((cause) => (cause.code === 'left-behind' ? cause.objects : [])),
     exposesPlaintext: head.exposesPlaintext,
