@@ -76,7 +76,7 @@ describe('the certificates decide what the old key needs', () => {
     everyNth(3, [
       ['issued', 'issued', 'pkcs11', 'replaced', 'unless they pin the key'],
       ['issued', 'issued', 'kms', 'replaced', 'Update the verifiers first'],
-      ['issued', 'self-signed', 'pkcs11', 'open-trust', "The vendor's own cloning"],
+      ['issued', 'self-signed', 'pkcs11', 'open-trust', 'unless they pin the key'],
       ['issued', 'self-signed', 'kms', 'open-trust', 'with a certificate from a CA: payments-1'],
       ['self-signed', 'issued', 'pkcs11', 'open-trust', 'with a self-signed certificate: payments-1'],
       ['CA', 'CA', 'pkcs11', 'open-trust', 'payments-1 (CRLs until 2045-05-03 at the latest)'],
