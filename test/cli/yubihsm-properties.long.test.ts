@@ -91,6 +91,10 @@ const onePurpose = (name: CapabilityName): readonly Sample[] => [
   { put: aKey('ec', [name]), loses: elsewhere('purpose') },
   moved('ec', name, 'sign-ecdsa'),
 ];
+/** Every RSA key in Vault also decrypts. */
+const onlySigning = (name: CapabilityName): readonly Sample[] => [
+  { ...moved('rsa', name), loses: { vault: ['purpose'] } },
+];
 const HMAC: Sample = { put: aKey('generic-secret', ['sign-hmac', 'verify-hmac']) };
 const NO_WRAPPING = { kms: ['wrap', 'unwrap'], vault: ['wrap', 'unwrap'] };
 const WRAP_KEY: Sample = { put: aKey('aes-wrap', WRAPPING), loses: NO_WRAPPING };
@@ -188,8 +192,8 @@ const NAMED_CERTIFICATE: Sample = {
 
 /** The rows that are missing here are capabilities without an effect on any key. */
 const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
-  'sign-pkcs': [moved('rsa', 'sign-pkcs')],
-  'sign-pss': [moved('rsa', 'sign-pss')],
+  'sign-pkcs': onlySigning('sign-pkcs'),
+  'sign-pss': onlySigning('sign-pss'),
   'sign-ecdsa': [moved('ec', 'sign-ecdsa')],
   'sign-eddsa': [moved('other', 'sign-eddsa')],
   'sign-hmac': [HMAC],

@@ -159,12 +159,13 @@ function additionsFor(task: Task, migration: FollowedMigration, losses: readonly
   }
 }
 
-/** An entry can have only one line `allow-lost`, so the words of all tasks about the same keys are joined. */
+/** An entry can have only one line `allow-lost`, which has each word of all tasks about its keys once. */
 function withOneConsent(additions: readonly Addition[]): readonly Addition[] {
   const groups = groupBy(additions, (each) => (each.name === 'allow-lost' ? JSON.stringify(each.keys) : each));
   return [...groups.values()].flatMap(([first, ...others]) => {
-    if (first === undefined || others.length === 0) return first ?? [];
-    return { ...first, value: JSON.stringify([first, ...others].map(({ value }) => JSON.parse(value)).join(',')) };
+    if (first?.name !== 'allow-lost') return first ?? [];
+    const words = new Set([first, ...others].flatMap(({ value }) => String(JSON.parse(value)).split(',')));
+    return { ...first, value: JSON.stringify([...words].join(',')) };
   });
 }
 
