@@ -150,7 +150,8 @@ describe('what release 71f943f2 stored', () => {
 
   test('a use counts after it has left the audit log', async () => {
     const { findings } = await findingsOf(await open('used'));
-    expect(findings).toMatchObject({ 'signing-0001': 'same', 'signing-0002': 'in-use' });
+    // The log was overwritten by signatures of signing-0001, under the login that keyferry has too.
+    expect(findings).toMatchObject({ 'signing-0001': 'in-use', 'signing-0002': 'in-use' });
   });
 
   test('the input unused does not cover a key that is newer than its step 2', async () => {

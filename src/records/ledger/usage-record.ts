@@ -130,7 +130,7 @@ function usesOfApplications(
   // `start` or `gap` already says that the time before the first reading is unknown.
   if (earlier === undefined) return { certain: unlikeOwn, isUnclear: false };
   // An earlier release has recorded no session, and has also passed over the entries before `last`.
-  if (earlier.sessions === undefined) return { certain: uses.filter((use) => !use.isOwnLogin), isUnclear: !isOff };
+  if (earlier.sessions === undefined) return { certain: unlikeOwn, isUnclear: !isOff };
   if (earlier.sessions.every(({ id }) => id === session)) return { certain: uses, isUnclear: false };
   return { certain: unlikeOwn, isUnclear: unlikeOwn.length < uses.length };
 }

@@ -74,9 +74,10 @@ test('a session tells its own uses from those of an application, also while it i
 });
 
 test.each([
-  ['a killed command', /"pid":\d+/, '"pid":99999999', ['asymmetric-key/0200']],
-  ['an earlier release', /"sessions":\[.*?\],/, '', []],
-])('%s leaves a gap and no use of its own, and hides no later use', async (_name, from, to, uses) => {
+  ['a killed command', /"pid":\d+/, '"pid":99999999'],
+  ['an earlier release', /"sessions":\[.*?\],/, ''],
+])('%s leaves a gap and no use of its own, and hides no signature', async (_name, from, to) => {
+  const uses = ['asymmetric-key/0200'];
   const { open, editRecord, encrypt, sign } = await sharedLogin();
   await (await open()).useKey();
   editRecord(from, to);
