@@ -2,10 +2,11 @@
 
 import { inList, usageActions } from '../../../../device/kit/usage-actions.ts';
 import { KeyferryError } from '../../../../primitives/errors/keyferry-error.ts';
-import type { KeyAttributes } from '../../../../primitives/keys/key-record.ts';
+import type { KeyAttributes, KeyRef } from '../../../../primitives/keys/key-record.ts';
 import { inWords } from '../../../../primitives/keys/key-record.ts';
 import { boolAttribute, CKA_OF } from '../../module/attribute-codec.ts';
-import { factsToChange, findByName, findInIndex, lookRepeatedly } from '../../objects/locate.ts';
+import type { Handle } from '../../module/cryptoki.ts';
+import { factsToChange, findByName, findInIndex, locate, lookRepeatedly } from '../../objects/locate.ts';
 import type { Token } from '../../token.ts';
 import { refusalToSwitch } from './switch-trial.ts';
 
@@ -17,6 +18,14 @@ function withSetting(error: unknown): unknown {
   const message = `${error.message} If ${DECLARE}.`;
   return new KeyferryError(error.code, message, { ...error.toRecord(), cause: error });
 }
+
+/** Returns undefined if the material does not show which of the objects with one name is the key. */
+const byMaterial = (token: Token, key: KeyRef): Promise<Handle | undefined> =>
+  locate(token, key, 'change').catch((error: unknown) => {
+    if (error instanceof KeyferryError && (error.code === 'key-ambiguous' || error.code === 'key-not-found'))
+      return undefined;
+    throw error;
+  });
 
 export const USAGE_ACTIONS = usageActions<Token>({
   isOneByOne: false,
@@ -48,15 +57,16 @@ export const USAGE_ACTIONS = usageActions<Token>({
       },
     };
   },
-  look: (token, { locator }, { wasAnswered, isSettled }) =>
-    token.guard('reading', `look at the ${inWords(locator)}`, async () => {
+  look: (token, ref, { wasAnswered, isSettled }) =>
+    token.guard('reading', `look at the ${inWords(ref.locator)}`, async () => {
+      const { locator } = ref;
       let attributes: KeyAttributes | undefined;
       await lookRepeatedly(token, async () => {
         // A rollback asks about every key, and a search for each of them would take as long as the device has keys.
         const indexed = wasAnswered ? await findInIndex(token, locator) : [];
-        const [handle, ...others] = indexed.length === 1 ? indexed : await findByName(token, locator);
-        const isOne = handle !== undefined && others.length === 0;
-        attributes = isOne ? (await token.facts(handle, locator.class)).attributes : undefined;
+        const named = indexed.length === 1 ? indexed : await findByName(token, locator);
+        const handle = named.length > 1 ? await byMaterial(token, ref) : named[0];
+        attributes = handle === undefined ? undefined : (await token.facts(handle, locator.class)).attributes;
         return attributes !== undefined && isSettled(attributes) ? true : undefined;
       });
       return attributes ?? `none or several objects have the name ${inWords(locator)}`;
