@@ -52,6 +52,18 @@ test('private keys move, but are not disabled, because then nothing would tell t
   expect(await fixture.labels('source', 'key.sign')).toEqual(['signer', 'signer']);
 });
 
+test('secret keys that nobody can rename or disable are retired by the statement', async () => {
+  const fixture = new MigrationFixture();
+  for (const _ of [1, 2]) await generateSecret(fixture, 'generated', { attributes: { ID: '', MODIFIABLE: false } });
+  fixture.describe('inputs: { elsewhere: none, unused: confirmed }');
+  await fixture.migrate(0);
+  await fixture.retire(0, 2);
+  await fixture.retire(4, 3, '--skip-wait');
+  await fixture.sign();
+  await fixture.retire(0, 3, '--skip-wait');
+  expect([await fixture.labels('source'), await fixture.labels('target')]).toEqual([[], ['generated', 'generated']]);
+});
+
 test('one row leaves neither of two such keys behind, and a row for each leaves both', async () => {
   const fixture = new MigrationFixture();
   for (const _ of [1, 2]) await generateSecret(fixture, 'generated', { attributes: { ID: '' } });

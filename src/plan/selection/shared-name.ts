@@ -3,6 +3,7 @@
  * shows which copy is whose. A successor has no such tie, and a retired key may no longer show its material.
  */
 import type { BoundDevice } from '../../device/adapter.ts';
+import { hasFixedUses } from '../../device/properties/working-key.ts';
 import type { Playbook } from '../../playbook/model.ts';
 import { GIVE_A_NAME } from '../../primitives/keys/key-name.ts';
 import { type KeyRecord, locatorName } from '../../primitives/keys/key-record.ts';
@@ -34,7 +35,7 @@ export function sharedNameRemarks(
   for (const group of groupBy(sharing, ({ locator }) => locatorName(locator)).values()) {
     const materials = new Set(group.map(({ locator }) => locator.fingerprint?.value)).size;
     if (materials < 2) continue;
-    const canRetire = staysRecognisable(group, materials, source);
+    const canRetire = staysRecognisable(group, materials);
     const remark = ((): Remark => {
       if (facts.includes('successor'))
         return { problem: `${SHARED}, so nobody could tell whose successor is whose; ${GIVE_A_NAME}` };
@@ -49,8 +50,10 @@ export function sharedNameRemarks(
   return remarks;
 }
 
-/** The ledger tells such keys apart by their check values, and only a digest needs no use of the key. */
-const staysRecognisable = (group: readonly KeyRecord[], materials: number, { description }: BoundDevice): boolean =>
-  description.capabilities.fingerprints.includes('digest') &&
-  group.every(({ kcv, type }) => kcv !== null && type !== 'des3') &&
+/**
+ * The ledger tells such keys apart by their check values. A rollback finds each by its recorded fingerprint, which
+ * only a key that is never disabled can still compute.
+ */
+const staysRecognisable = (group: readonly KeyRecord[], materials: number): boolean =>
+  group.every((key) => hasFixedUses(key) && key.kcv !== null && key.type !== 'des3') &&
   new Set(group.map(({ kcv }) => kcv)).size === materials;

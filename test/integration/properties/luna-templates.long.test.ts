@@ -76,11 +76,10 @@ test('keys that share a default label keep their own routes, public keys and row
   const fixture = lunaToCluster();
   await onToken(fixture, 'source', async (token) => {
     for (const label of ['AES Key', 'AES Key']) await generateSecret(token, label);
-    for (const label of ['retired', 'left']) await generateRsa(token, label);
+    for (const label of ['retired', 'working']) await generateRsa(token, label);
     for (const isExportable of [true, false]) await generateEc(token, 'ECDSA', isExportable);
   });
-  fixture.describe(`inputs: { wrapping_bits: 2048 }
-decisions: [{ keys: [left], disposition: leave, decided-by: Web, decision-reason: it is still in use }]`);
+  fixture.describe('inputs: { wrapping_bits: 2048 }');
 
   const { stages } = await fixture.migrate(3);
   expect(stages.flatMap(({ blocked }) => blocked)).toMatchObject([
@@ -91,9 +90,12 @@ decisions: [{ keys: [left], disposition: leave, decided-by: Web, decision-reason
 
   fixture.write('keys.csv', 'label\nretired\n');
   fixture.describe('keys: keys.csv');
-  await fixture.retire(0, 1);
-  const encrypting = await onToken(fixture, 'source', ({ module, session }) =>
-    module.findObjects(session, template({ LABEL: 'RSA Public Key', ENCRYPT: true })),
-  );
-  expect(encrypting).toHaveLength(1);
+  const encrypting = () =>
+    onToken(fixture, 'source', ({ module, session }) =>
+      module.findObjects(session, template({ LABEL: 'RSA Public Key', ENCRYPT: true })),
+    );
+  const { stages: steps } = await fixture.retire(0, 1);
+  expect(await encrypting()).toHaveLength(1);
+  await fixture.json(0, 'rollback', steps[0]?.run ?? '', '--yes');
+  expect(await encrypting()).toHaveLength(2);
 });
