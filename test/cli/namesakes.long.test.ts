@@ -18,6 +18,8 @@ test('secret keys move, the check gives a verdict, and two rows are told how to 
   const fixture = new MigrationFixture();
   for (const _ of [1, 2]) await generateSecret(fixture, 'generated', { attributes: { ID: '' } });
   expect(work(await fixture.migrate(0))).toEqual({ move: 2 });
+  // A rollback could not tell the two keys apart once they are disabled.
+  expect(await screenOf(fixture, 'retire', '--step', '1', '--yes')).toMatch(/^exit 3.*give one of them an id/);
   fixture.write('keys.csv', 'label,owner\ngenerated,HR\ngenerated,Payments\n');
   fixture.describe('keys: keys.csv');
   expect(await screenOf(fixture, 'migrate', '--yes')).toMatch(/2 keys on source .* give one of them an id or a label/);

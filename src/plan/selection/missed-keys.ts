@@ -53,20 +53,22 @@ export async function unrenewedKeys(plan: PlanHead, skipped: AsyncIterable<Recor
 
 /**
  * A shipped playbook, or an edited copy of one, has not met its purpose if it has neither done an item nor found one
- * done. Returns the sentence that says so. A migration judges its stages itself.
+ * done. Nor has any other playbook, if its plan has also blocked items. Returns the sentence that says so. A migration
+ * judges its stages itself.
  */
 export function idleRunSentences(
-  plan: Pick<PlanHead, 'playbook' | 'each' | 'migration' | 'inventory'>,
+  plan: Pick<PlanHead, 'playbook' | 'each' | 'migration' | 'inventory' | 'summary'>,
   { total, skipped }: Pick<Counts, 'total' | 'skipped'>,
   alreadyThere: number,
 ): readonly string[] {
   const row = shippedRow(plan.playbook);
-  if (row === undefined || plan.migration !== undefined || plan.each.length === 0) return [];
+  const needsWork = row !== undefined || plan.summary.block > 0;
+  if (!needsWork || plan.migration !== undefined || plan.each.length === 0) return [];
   // The one key that the run was to delete is proven to be absent.
   if (skipped < total || alreadyThere > 0 || plan.inventory?.lacksNamedKey) return [];
   const none = `No ${nounOf(plan)} was ${verbsOf(plan).not}, because the playbook`;
   if (total === 0) return [`${none} selects none. Check the inputs and the devices.`];
-  return row.answersSkips ? [] : [`${none} has skipped all that it selects. keyferry status --items shows why.`];
+  return row?.answersSkips ? [] : [`${none} has skipped all that it selects. keyferry status --items shows why.`];
 }
 
 /** The end of a run names this many skipped keys, and counts the others. */

@@ -14,8 +14,11 @@ const STEP: PlanStepLine = {
   establishes: 'copy',
 };
 
+const SUMMARY = { total: 0, move: 0, skip: 0, duplicate: 0, block: 0 };
+
 function isIdle(playbook: string, [total, skipped, there]: readonly [number, number, number], more = {}): boolean {
-  return idleRunSentences({ playbook, each: [STEP], ...more }, { total, skipped }, there).length > 0;
+  const plan = { playbook, each: [STEP], summary: SUMMARY, ...more };
+  return idleRunSentences(plan, { total, skipped }, there).length > 0;
 }
 
 test.each(Object.keys(SHIPPED))('%s meets its purpose only if an item is done', (name) => {
@@ -34,6 +37,11 @@ test.each([
   ['an own playbook, which has its policy for that', 'constructor', {}],
 ])('the rule spares %s', (_what, name, plan) => {
   expect(isIdle(name, [0, 0, 0], plan)).toBe(false);
+});
+
+test('an own playbook has not met its purpose if --skip-blocked has left nothing to do', () => {
+  const plan = { summary: { ...SUMMARY, total: 2, block: 2 } };
+  expect([isIdle('own', [2, 2, 0], plan), isIdle('own', [2, 1, 0], plan)]).toEqual([true, false]);
 });
 
 type Skipped = { readonly item: PlanItem; readonly state: 'skipped'; readonly reason: string };
