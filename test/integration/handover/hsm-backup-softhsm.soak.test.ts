@@ -64,7 +64,7 @@ describe('a backup for a spare HSM', () => {
     const input = `fingerprint=${fingerprint}`;
     const run = await fixture.keyferry('office', 'run', 'hsm-backup', '-i', input, '--yes');
     expect(run, run.stderr).toMatchObject({ code: 1 });
-    expect(run.stdout).toMatch(/Keys that will be missing:\n.*\nstays .* not extractable/);
+    expect(run.stdout).toMatch(/^ +missing +1 key +stays +not extractable/m);
     expect(run.stdout).toMatch(
       /Incomplete after .*4 packed, 1 skipped.*\n1 key was not packed:\n {2}stays: not extractable/,
     );

@@ -152,7 +152,7 @@ describe('successors in KMS', () => {
     expect(await planOf(fixture, 'replace-signing-keys', ...REQUESTING)).toContain('a KMS key has one usage');
     const decrypting = [...REQUESTING, '-i', 'usage=ENCRYPT_DECRYPT'];
     expect(await planOf(fixture, 'replace-signing-keys', ...decrypting)).toMatch(
-      /Cannot be undone: The successor of 1 key will not be able to sign/,
+      /Cannot be undone .*The successor of 1 key will not be able to sign/,
     );
     await replace(fixture, 'replace-signing-keys', ...decrypting);
     await expectRequests(fixture, []);

@@ -103,7 +103,7 @@ describe('the IAM policy', () => {
       'ec-derive',
     );
     await generate(fixture, 'hmac-sign-held', 'ec-sign-held');
-    const more = inputs({ subject: 'CN={label}', hmac_hash: 'sha256' });
+    const more = inputs({ subject: 'CN={label}', hmac_hash: 'sha256', allow_lost: 'purpose' });
     fixture.describe(`escrow: spare\ndeks: deks.csv\n${more}\n${trusting('hmac-sign-held', 'ec-sign-held')}`);
     expect(await migrateToTheEnd(fixture)).toMatchObject({
       escrow: 7,
@@ -180,7 +180,7 @@ soakGroup('the Vault policies', () => {
     await addKek(fixture);
     await generate(fixture, 'aes-encrypt', 'aes-decrypt', 'hmac-sign', 'rsa-sign', 'rsa-decrypt', 'ec-sign');
     await generate(fixture, 'hmac-sign-held', 'ec-sign-held');
-    const more = inputs({ subject: 'CN={label}' });
+    const more = inputs({ subject: 'CN={label}', allow_lost: 'purpose' });
     fixture.describe(`escrow: spare\ndeks: deks.csv\n${more}\n${trusting('hmac-sign-held', 'ec-sign-held')}`);
     expect(await migrateToTheEnd(fixture)).toMatchObject({
       escrow: 6,

@@ -82,7 +82,9 @@ function follow(fixture: MigrationFixture, screen: string): readonly string[] {
       pasted(readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'), { ...block, lines }),
     );
   }
-  for (const [, label = ''] of screen.matchAll(/^CSR written: requests\/(.*)\.csr$/gm))
+  const [, folder] = /^\d+ CSRs .*written into the folder (\S+)\.$/m.exec(screen) ?? [];
+  const written = folder === undefined ? [] : readdirSync(join(fixture.dir, folder));
+  for (const label of written.flatMap((name) => name.match(/.*(?=\.csr$)/) ?? []))
     fixture.write(`certificates/${label}.pem`, `${AUTHORITY.issue(label, successorOf(fixture, label))}`);
   const inputs = new Set(screen.match(/(?<=^ +(?:blocked|-) .*-i )\w+=[\w-]+/gm));
   const next = screen.match(/(?<=Next: keyferry ).*/g)?.at(-1) ?? '';

@@ -71,7 +71,7 @@ async function migrateTwice(folder: 'same' | 'new'): Promise<void> {
   second.write('keys.csv', 'label,new-label\norders,\narchive-b,archive-c\nledger,\n');
   const lists = `keys: keys.csv\ndata: ${join(first.dir, 'files.csv.new')}`;
   second.write('migration.yaml', `keyferry: 1\nmigration: b-to-c\nfrom: b\nto: c\n${lists}\n${INPUTS}`);
-  expect(await leave(second, 40)).toEqual({ replace: 3, data: 3, 'cut-over': 3 });
+  expect(await leave(second, 40)).toEqual({ move: 1, replace: 2, data: 3, 'cut-over': 3 });
   giveBack('b');
 
   const last = readFile(first, 'files.csv.new.new')

@@ -142,6 +142,6 @@ soakTest('a stored plan and its state directory keep an NSS database without a t
   expect((await run(0, 'devices', '--json')).stdout).toContain(`${ZEROS}#`);
   await run(0, 'run', 'plan.json', '--yes');
   expect((await run(0, 'devices', '--json')).stdout).not.toContain(`${ZEROS}#`);
-  expect((await run(3, 'migrate', '--dry-run')).stdout).toContain('(fixed): may be on target itself');
+  expect((await run(3, 'migrate', '--dry-run')).stdout).toMatch(/blocked +1 key +fixed +may be on target itself/);
   expect((await run(2, 'check', 'source', 'target')).stderr).toContain('nothing proves that they are two devices');
 });

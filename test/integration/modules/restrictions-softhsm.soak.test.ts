@@ -191,6 +191,8 @@ describe('keys with restrictions', () => {
     const run = await move('run', 'other', '--yes', '-i', 'prefix=eternal', '-i', 'allow_undeletable=true');
     expect(run.code, run.stderr + run.stdout).toBe(0);
     const rollback = await runCli(['rollback', String(lastJson(run).run), '--dry-run'], { cwd: dir, env });
-    expect(rollback.stdout).toMatch(/eternal +stays +nobody can delete it on target, because destroyable is false/);
+    expect(rollback.stdout).toMatch(
+      /keep +1 key +eternal +nobody can delete it on target, because destroyable is false/,
+    );
   });
 });

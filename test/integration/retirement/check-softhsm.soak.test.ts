@@ -111,7 +111,7 @@ test('names exactly the namesake, the missing certificate and the copy that cann
   expect(await check('cluster')).toEqual([5, { namesake: 'other-key', web: 'lost-certificate', weak: 'lost-use' }]);
   const { stdout } = await keyferry('check', 'classic', 'cluster');
   expect(stdout).toContain('classic cannot go yet: it is still needed for 3 of 8 objects.');
-  expect(stdout).toMatch(/^weak .*cannot decrypt/m);
+  expect(stdout).toMatch(/^ +needed +1 object +weak .*cannot decrypt/m);
   expect(stdout).not.toContain('simulated');
 });
 

@@ -18,6 +18,8 @@ const OLD = documentedRights('old device');
 const NEW = documentedRights('new device or escrow');
 const SUCCESSORS = documentedRights('new device or escrow', 'new device with successors');
 const INPUTS = 'inputs: { subject: "CN={label}", elsewhere: "nothing, says Operations" }';
+/** An AES key in AWS KMS or Vault both encrypts and decrypts. */
+const WITH_GAINS = INPUTS.replace(' }', ', allow_lost: purpose }');
 const KMS = simulated('target', 'kms', `, region: eu-west-1, quotas: ${JSON.stringify(NO_QUOTAS)}`);
 
 const yubihsms = (...names: readonly string[]): string => names.map((name) => simulated(name, 'yubihsm')).join('');
@@ -101,7 +103,7 @@ describe.each(
     await generate(fixture, keys, true);
     await logIn(fixture, 'source', OLD, keys);
     await logIn(fixture, 'spare', NEW, keys);
-    fixture.describe(`escrow: spare\n${INPUTS}`);
+    fixture.describe(`escrow: spare\n${WITH_GAINS}`);
     await fixture.migrate(0, '--allow-plaintext');
     expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true, counts: { same: keys.length } });
     expect(keysOn(fixture, 'spare')).toEqual(keysOn(fixture, 'source'));
@@ -149,7 +151,7 @@ soakTest.each(everyNth(2, ['pkcs11', 'vault']))(
   'a key with only CBC is compared with its copy on %s',
   async (adapter) => {
     const fixture = new MigrationFixture(yubihsms('source') + simulated('target', adapter));
-    fixture.describe(INPUTS);
+    fixture.describe(adapter === 'vault' ? WITH_GAINS : INPUTS);
     await generate(fixture, ['encrypt-cbc', 'decrypt-cbc'], true);
     await logIn(fixture, 'source', OLD);
     await fixture.migrate(0);
@@ -173,7 +175,7 @@ soakGroup('non-exportable keys with only one capability', () => {
     const fixture = new MigrationFixture(yubihsms('source') + KMS);
     await generate(fixture, keys, false);
     await logIn(fixture, 'source', OLD);
-    fixture.describe(`${INPUTS}\n${trusting(...SIGNING, 'sign-pss')}`);
+    fixture.describe(`${WITH_GAINS}\n${trusting(...SIGNING, 'sign-pss')}`);
     await fixture.migrate(0, '--cut-over');
     expect(await fixture.json(0, 'check')).toMatchObject({ canGo: true, counts: { replaced: keys.length } });
   });
@@ -255,7 +257,7 @@ soakGroup('single playbooks', () => {
   test('kms-reimport', async () => {
     const fixture = new MigrationFixture(yubihsms('source', 'spare') + KMS);
     await generate(fixture, keys, true);
-    fixture.describe(`escrow: spare\n${INPUTS}`);
+    fixture.describe(`escrow: spare\n${WITH_GAINS}`);
     await fixture.migrate(0, '--allow-plaintext');
     await logIn(fixture, 'spare', documentedRights('kms-reimport'), ofKeys);
     const devices = ['--device', 'cluster=spare', '--device', 'account=target'];

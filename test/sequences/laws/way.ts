@@ -21,7 +21,7 @@ const MAX_COMMANDS = 20;
 
 /** If the next command saves a plan for the approvers, only the first task names the consent. */
 function asksFor(consent: string, screen: string): boolean {
-  const task = new RegExp(`left to do, in this order\\.\\s+1\\. .* ${consent}[^]*Next: keyferry migrate.* --out`);
+  const task = new RegExp(`To do now\\s+1\\. .* ${consent}[^]*Next: keyferry migrate.* --out`);
   return new RegExp(`keyferry migrate.* ${consent}`).test(screen) || task.test(screen);
 }
 
