@@ -98,9 +98,12 @@ const onlySigning = (name: CapabilityName): readonly Sample[] => [
 const HMAC: Sample = { put: aKey('generic-secret', ['sign-hmac', 'verify-hmac']) };
 const NO_WRAPPING = { kms: ['wrap', 'unwrap'], vault: ['wrap', 'unwrap'] };
 const WRAP_KEY: Sample = { put: aKey('aes-wrap', WRAPPING), loses: NO_WRAPPING };
+/** Every AES key in a service also encrypts. */
+const ALSO_ENCRYPTS = { kms: ['purpose'], vault: ['purpose'] };
+/** Every RSA key in Vault also signs. */
 const OAEP_ONLY: readonly Sample[] = [
-  { ...moved('rsa', 'decrypt-oaep'), loses: { vault: ['oaep-only'] } },
-  { put: aKey('rsa', ['decrypt-oaep']), loses: { vault: ['oaep-only'] } },
+  { ...moved('rsa', 'decrypt-oaep'), loses: { vault: ['oaep-only', 'purpose'] } },
+  { put: aKey('rsa', ['decrypt-oaep']), loses: { vault: ['oaep-only', 'purpose'] } },
 ];
 const FEW_DELEGATED: Sample = {
   put: aKey('aes-wrap', WRAPPING, { delegates: ['sign-ecdsa', EXPORTABLE] }),
@@ -203,12 +206,12 @@ const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   'encrypt-ecb': [moved('aes', 'encrypt-ecb', 'decrypt-cbc')],
   'decrypt-ecb': [moved('aes', 'encrypt-cbc', 'decrypt-ecb')],
   'encrypt-cbc': [moved('aes', 'encrypt-cbc', 'decrypt-cbc')],
-  'decrypt-cbc': [moved('aes', 'decrypt-cbc')],
+  'decrypt-cbc': [{ ...moved('aes', 'decrypt-cbc'), loses: ALSO_ENCRYPTS }],
   'wrap-data': [{ put: aKey('aes-wrap', ['wrap-data', 'unwrap-data']) }],
-  'unwrap-data': [{ put: aKey('aes-wrap', ['unwrap-data']) }],
-  'decrypt-pkcs': [moved('rsa', 'decrypt-pkcs', 'decrypt-oaep')],
+  'unwrap-data': [{ put: aKey('aes-wrap', ['unwrap-data']), loses: ALSO_ENCRYPTS }],
+  'decrypt-pkcs': [{ ...moved('rsa', 'decrypt-pkcs', 'decrypt-oaep'), loses: { vault: ['purpose'] } }],
   'decrypt-oaep': OAEP_ONLY,
-  'derive-ecdh': [{ ...moved('ec', 'derive-ecdh'), loses: { vault: ['derive'] } }],
+  'derive-ecdh': [{ ...moved('ec', 'derive-ecdh'), loses: { vault: ['derive', 'purpose'] } }],
   'export-wrapped': [WRAP_KEY],
   'import-wrapped': [WRAP_KEY],
   'refusal of decrypt-pkcs': OAEP_ONLY,

@@ -20,7 +20,7 @@ import {
 import { optional } from '../../primitives/schema/shape.ts';
 import { type ActionSpec, arrivalOf } from '../action-spec.ts';
 import type { Finding } from '../adapter.ts';
-import { consentTo, GAIN_CONSENT, gainsInWords } from '../properties/compare-keys.ts';
+import { consentTo, GAIN_CONSENT, gainsInWords, isUse } from '../properties/compare-keys.ts';
 import {
   type Difference,
   foreignTraits,
@@ -117,7 +117,10 @@ export function gainFindings(differences: readonly Difference[], allowed: string
   const [first] = gains;
   if (first === undefined || allowedLosses(allowed).has(GAIN_CONSENT)) return [];
   const fact = `it cannot ${gainsInWords(gains)}, but its new key could (${first.reason})`;
-  return [blockLosses(`${fact}; to accept that, set ${allowing([GAIN_CONSENT], allowed)}`, [GAIN_CONSENT])];
+  // The gate will ask about the lost uses too, and people should answer only once.
+  const words = differences.flatMap((each) => (each.isRequested ? [] : (consentTo(each) ?? [])));
+  const lost = words.filter((word) => isUse(word) && !allowedLosses(allowed).has(word));
+  return [blockLosses(`${fact}; to accept that, set ${allowing([GAIN_CONSENT], allowed)}`, [...lost, GAIN_CONSENT])];
 }
 
 export interface KeepingDevice {

@@ -101,6 +101,17 @@ test.each([
 });
 
 test.each([
+  [[], ['derive', 'purpose']],
+  [['derive'], ['purpose']],
+])('with the consents %j, the plan and the gate ask about a lost and a gained use at once', (allowed, words) => {
+  const [old, attributes] = [aKey(has({ derive: true, decrypt: false })), { derive: false, decrypt: true }];
+  const findings = gainFindings(foreignDifferences(old, { device: 'new', attributes }), allowed.join());
+  const weakness = weaknessOf({ attributes }, expectedOf(old, ['derive'], 'copy'), { allowed });
+  expect(findings.flatMap(({ values }) => values)).toEqual(words);
+  expect(weakness?.cause).toMatchObject({ values: words });
+});
+
+test.each([
   ['a copy is locked and sensitive', 'copy', OPEN, ['encrypt'], { extractable: false, sensitive: true }, [], null],
   [
     'an input has made a successor exportable',
