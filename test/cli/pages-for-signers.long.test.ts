@@ -20,8 +20,9 @@ soakTest('the plan and the evidence of a signed migration with waves and a repla
   await fixture.fill('pay-', 2);
   await fixture.fill('data-', 1, { isExportable: false });
   fixture.write('keys.csv', 'label,wave,Owner\npay-0001,pilot,<R&D>\npay-0002,rest,Cards\ndata-0001,REST,Archive\n');
-  const inputs = 'inputs: { wrapping_bits: 2048, extractable: true, elsewhere: "nothing, says Security office" }';
-  fixture.describe(`keys: keys.csv\napproval: { quorum: 2 }\n${inputs}`);
+  const inputs = 'inputs: { wrapping_bits: 2048, elsewhere: "nothing, says Security office" }';
+  const decisions = 'decisions: [{ keys: [data-0001], extractable: true }]';
+  fixture.describe(`keys: keys.csv\napproval: { quorum: 2 }\n${inputs}\n${decisions}`);
   const { digest } = await fixture.migrate(0, '--out', 'all.plan');
 
   const plan = textOf((await fixture.keyferry('plan', 'show', 'all.plan', '--format', 'html')).stdout);

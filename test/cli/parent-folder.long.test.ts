@@ -80,7 +80,7 @@ soakTest('approvers sign, and resume finds the unfinished run, although another 
   });
   for (const step of ['1', '2']) await exitsWith(0, 'retire', '-y', '--step', step, ...one);
   const { stdout } = await exitsWith(4, 'retire', '-y', '--step', '3', '--skip-wait', ...one);
-  expect(stdout).toMatch(/go on with: keyferry retire --step 3[^\n/]* -m one\/migration.yaml\n/);
+  expect(stdout).toMatch(/Next: keyferry retire --step 3[^\n/]* -m one\/migration.yaml\n/);
   const waiting = String((await json(4, 'resume', ...one)).run);
   const later = await migrate('two');
   type Requests = { requests: { approver: string; file: string }[] };

@@ -1,6 +1,6 @@
 /** Commands find the migration of their folder, and use its files. */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { STARTER_COPIES } from '../../src/playbook/shipped.ts';
@@ -83,7 +83,11 @@ soakTest(
     // Another state directory knows no run that has disabled these uses.
     await fixture.retire(0, 1, '-m', 'job.yaml');
     rmSync(join(fixture.dir, '.keyferry'), { recursive: true });
-    expect((await fixture.keyferry('check', '-m', 'job.yaml')).stdout).toContain('Next: keyferry retire --step 2');
+    const check = async (): Promise<string> => (await fixture.keyferry('check', '-m', 'job.yaml')).stdout;
+    // So the copy seems to do more than its old key.
+    expect(await check()).toContain('# allow-lost: "purpose"');
+    appendFileSync(join(fixture.dir, 'job.yaml'), 'decisions: [{ keys: [key-0001], allow-lost: purpose }]\n');
+    expect(await check()).toContain('Next: keyferry retire --step 2');
   },
 );
 

@@ -105,7 +105,7 @@ test('the destruction leaves a key alone for which only another owner has spoken
 soakTest('each CSR is named, and its certificate counts under any name, in PEM or DER', async () => {
   const fixture = new MigrationFixture();
   await fixture.fill('web-', 2, { type: 'ec-p256', isExportable: false });
-  const { stdout } = await fixture.keyferry('migrate', '--yes');
+  const { stdout } = await fixture.keyferry('migrate', '--yes', '--verbose');
   for (const name of ['web-0001', 'web-0002']) expect(stdout).toContain(`CSR written: requests/${name}.csr`);
   fixture.certify();
   fixture.describe(trusting('web-0001', 'web-0002'));
@@ -133,7 +133,7 @@ soakTest('the plan says what a successor means for a MAC key, and for a pair wit
   fixture.describe(`inputs: { subject: "CN={label}", elsewhere: nothing }\n${trusting('firmware')}`);
   const { stages, requests } = await fixture.migrate(0);
   const notes = stages.flatMap((stage) => stage.notes).join('\n');
-  expect(notes).toMatch(/1 MAC key \(tokens\).*cannot verify old MACs/);
+  expect(notes).toMatch(/1 MAC key \(tokens\).*verifies no old MAC/);
   expect(notes).toContain('without a readable certificate: firmware');
   expect(requests?.map((path) => existsSync(join(fixture.dir, path)))).toEqual([true]);
   const [retiring] = (await fixture.retire(0, 1, '--dry-run')).stages;

@@ -56,7 +56,8 @@ soakTest('triple-DES keys that cannot move get AES successors', async () => {
     code: 3,
     stdout: expect.stringMatching(/type.{1,3}aes-256/),
   });
-  fixture.describe('inputs: { type: aes-256, elsewhere: "nothing else, says Operations" }');
+  const inputs = 'inputs: { type: aes-256, elsewhere: "nothing else, says Operations" }';
+  fixture.describe(`${inputs}\ndecisions: [{ keys: [moving-0001], allow-lost: "encrypt,wrap" }]`);
   await fixture.migrate(0);
   expect(await fixture.labels('target', 'key.type == "aes"')).toEqual(['fixed-0001', 'two-key']);
   expect(await fixture.labels('target', 'key.type == "des3"')).toEqual(['moving-0001']);

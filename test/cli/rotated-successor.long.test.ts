@@ -110,7 +110,9 @@ soakTest('a rotation during the waiting time needs no rollback of the retirement
   for (const step of [1, 2]) await fixture.retire(0, step);
   for (const step of [rewrap, raiseMinimum]) await step(fixture);
   await adopt(fixture);
-  expect(await screenOf(fixture, 'retire', '--step', '3', '--skip-wait', '--yes')).toContain('Next: keyferry approve');
+  expect(await screenOf(fixture, 'retire', '--step', '3', '--skip-wait', '--yes')).toMatch(
+    /^exit 4.* destroy 1 key kek-0001 waits for 2 signatures/,
+  );
   await fixture.sign();
   await fixture.retire(0, 3, '--skip-wait');
   expect(await fixture.labels('source')).toEqual([]);

@@ -197,17 +197,14 @@ test('a saved plan has no cut-over for the file of a left key, which keeps the o
   await fixture.json(0, 'check');
 });
 
-// The second key is still needed, because nothing shows that the skipped file is not under that key.
-soakTest.each([
-  [1, 0],
-  [2, 4],
-])('among %i listed files, the one of a key that stays behind blocks no cut-over', async (count, exitCode) => {
+// A listed file keeps its key, although that key stays behind.
+soakTest.each([1, 2])('among %i listed files, the one of a key that stays behind blocks no cut-over', async (count) => {
   const fixture = new MigrationFixture();
   await fixture.fill('fixed-', count, { isExportable: false });
   await fixture.json(0, 'simulator', 'encrypt', 'source', '--count', `${count}`);
   fixture.write('leave.csv', 'label,by,reason\nfixed-0001,Operations,nobody needs its data\n');
   fixture.describe('data: data/files.csv\nleave: leave.csv\ninputs: { elsewhere: "nothing, says Operations" }');
-  const { stages } = await fixture.migrate(exitCode, '--allow-plaintext', '--cut-over');
+  const { stages } = await fixture.migrate(4, '--allow-plaintext', '--cut-over');
   expect(stages.find(({ stage }) => stage === 'cut-over')).toMatchObject({
     summary: { move: count - 1, block: 0 },
     skipped: [{ examples: ['sample-1.bin'], causes: ['left-key'] }],

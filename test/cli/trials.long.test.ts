@@ -102,7 +102,7 @@ describe('the trials of a plan', () => {
     // The number of sessions depends on timing, so the usual number of their calls takes the place of a count.
     const SESSION_CALLS = 20;
     for (const [label, withoutTrials] of Object.entries({ aes: 224, rsa: 265, ec: 264 })) {
-      const { code, stdout } = await keyferry(...PLAN, '-i', `prefix=${label}`, '--trace', label);
+      const { code, stdout } = await keyferry(...PLAN, '-i', `prefix=${label}`, '--verbose', '--trace', label);
       expect([code, stdout]).toEqual([0, expect.stringContaining(`Tried with throw-away keys: ${label}`)]);
       const calls =
         readFileSync(join(cwd, label), 'utf8').match(/"call":"(?!C_OpenSession|C_CloseSession)\w+".*"result":/g) ?? [];
@@ -134,7 +134,7 @@ describe('a migration under a weak mechanism', () => {
     expect(pilot.stdout).toContain('moves under rsa-pkcs1');
     const rest = await keyferry('migrate', '--wave', 'rest', '--yes');
     expect([pilot.code, rest.code]).toEqual([0, 3]);
-    expect(rest.stdout).toMatch(/Blocked: 1 key \(card\).*allow_weak=rsa-pkcs1/);
+    expect(rest.stdout).toMatch(/blocked +1 key +card .*allow_weak=rsa-pkcs1/);
     const { keys } = JSON.parse((await keyferry('keys', 'dublin', '--json')).stdout);
     expect(keys).toMatchObject([{ label: 'pay-2027', id: '0a' }]);
   });

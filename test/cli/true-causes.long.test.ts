@@ -57,7 +57,7 @@ soakTest('the block to paste has the consents with which blocked keys move', asy
 
 soakTest('an HMAC key is not asked for its data keys', async () => {
   const result = await (await withHmacKeys([{ label: 'mac', bytes: 32, ...FIXED }])).migrate(4);
-  expect(taskOf(result, 'data')?.text).toContain('cannot verify old MACs');
+  expect(taskOf(result, 'data')?.text).toContain('Stored MACs may still need 1 replaced key (mac)');
   expect(JSON.stringify([result.openWork, result.edit])).not.toMatch(/encrypt|deks/i);
 });
 
@@ -76,20 +76,21 @@ test('a key without a label gets no bare prefix as its alias, but keeps one that
   });
 });
 
-soakTest('the screens of a YubiHSM lead to the cut-over and the retirement, and repeat no long note', async () => {
-  const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
-  await fixture.fill('disk-', 1, FIXED);
-  expect(await screenOf(fixture, 'migrate --yes')).toContain('give migrate --cut-over too');
-  fixture.describe(STATED);
-  const first = await screenOf(fixture, 'migrate --yes --cut-over');
-  expect(first).toContain('Next: keyferry retire --step 2');
-  expect(await screenOf(fixture, 'retire --step 2')).toContain('unused: ');
+soakTest(
+  'the screens of a YubiHSM lead to the cut-over and the retirement, and say that the old keys work',
+  async () => {
+    const fixture = new MigrationFixture(simulated('source', 'yubihsm') + simulated('target', 'pkcs11'));
+    await fixture.fill('disk-', 1, FIXED);
+    expect(await screenOf(fixture, 'migrate --yes')).toContain('give migrate --cut-over too');
+    fixture.describe(STATED);
+    const first = await screenOf(fixture, 'migrate --yes --cut-over');
+    expect(first).toContain('Next: keyferry retire --step 2');
+    expect(await screenOf(fixture, 'retire --step 2')).toContain('unused: ');
 
-  expect(first).not.toContain('as before');
-  expect(await screenOf(fixture, 'migrate')).toMatch(/^Note: The replaced keys .*as before; see --verbose\)$/m);
-  for (const command of ['migrate --verbose', 'check'])
-    expect(await screenOf(fixture, command)).not.toContain('as before');
-});
+    for (const screen of [first, await screenOf(fixture, 'migrate'), await screenOf(fixture, 'check')])
+      expect(screen.match(/The replaced keys on source still work/g), screen).toHaveLength(1);
+  },
+);
 
 soakTest('signatures are asked for with their next command, and only for a plan with work', async () => {
   const fixture = new MigrationFixture();

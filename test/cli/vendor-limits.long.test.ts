@@ -37,7 +37,9 @@ soakTest('with an nShield as the target, check and the plan of retire ask for a 
 soakTest('a triple-DES key arrives on a Luna in FIPS mode with a note, and only once', async () => {
   const fixture = new MigrationFixture(SOURCE + simulated('target', 'luna-classic', ', fips: true'));
   await fixture.fill('pin-', 1, { type: 'des3' });
-  expect(await shown(fixture, 'run', ...QUICK, '--yes')).toMatch(/cannot encrypt on target.*1 migrated/);
+  expect(await shown(fixture, 'run', ...QUICK, '--yes')).toMatch(
+    /will not be able to encrypt or wrap: pin-0001.*1 migrated/,
+  );
   expect(await fixture.json(0, 'plan', ...QUICK)).toMatchObject({ summary: { move: 0, block: 0, duplicate: 1 } });
 });
 

@@ -126,5 +126,5 @@ soakTest('the rehearsal of a login with one domain is asked nothing either', asy
   await fixture.json(0, 'rehearse', 'rehearsal');
   const rehearsal = join(fixture.dir, 'rehearsal');
   const { code, stdout } = await runCli(['migrate', '--dry-run'], { cwd: rehearsal });
-  expect([code, stdout]).toEqual([0, expect.stringContaining('1 key will move')]);
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/^ +move +1 key +web0001 /m)]);
 });
