@@ -257,8 +257,8 @@ describe('a disposition', () => {
     fixture.write('keys.csv', 'label,wave\nfree-0001,1\nfree-0002,1\nbound-0001,2\n');
     const { stdout, stderr } = await fixture.keyferry('migrate', '--dry-run');
     const screen = (stdout + stderr).replaceAll(/\s+/g, ' ');
-    expect(screen).toContain('1 key will get no copy, and will be destroyed by retire: free-0001 (aes-256).');
-    expect(screen).toMatch(/Stays on source: 1 key \(bound-0001\): its disposition is move, so it gets no successor/);
+    expect(screen).toContain('destroy 1 key free-0001 no copy, and destroyed by retire');
+    expect(screen).toContain('no route 1 key bound-0001 its disposition is move, so it gets no successor');
   });
 
   test('that comes too late deletes nothing, and keeps the old key', async () => {

@@ -31,7 +31,7 @@ soakTest('a plan shows no task of the other device', async () => {
   await cards.migrate(4, ...home);
 
   const screen = await screenOf(pay, 'migrate', '--dry-run', ...home);
-  expect(screen).toContain('1 key will be replaced');
+  expect(screen).toMatch(/replace +1 key +pay-0001/);
   expect(screen).not.toContain('cards-0001');
 });
 

@@ -147,6 +147,6 @@ soakTest('a warning that several stages share stands once, and counts all their 
   await fixture.fill('web-', 1, { type: 'ec-p256' });
   const { stdout } = await fixture.keyferry('migrate', '--dry-run');
   expect(stdout.match(/^.*can never be exported again.*$/gm)).toEqual([
-    'Cannot be undone: The copies of 2 keys can never be exported again.',
+    '  - The copies of 2 keys can never be exported again.',
   ]);
 });

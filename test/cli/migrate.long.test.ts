@@ -205,7 +205,7 @@ describe('a migration', () => {
   soakTest('to a YubiHSM names the uses that AES keys lose there, and keeps the old keys', async () => {
     const fixture = await aFixture(simulated('source', 'pkcs11') + simulated('target', 'yubihsm'));
     const { stages, check } = await fixture.migrate(4);
-    expect(JSON.stringify(stages)).toContain('wrap=true, unwrap=true: target does not support this use');
+    expect(JSON.stringify(stages)).toMatch(/The copies of 3 keys will not be able to [a-z ]*wrap or unwrap/);
     expect(check).toMatchObject({ canGo: false, counts: { 'lost-use': 3 } });
   });
 

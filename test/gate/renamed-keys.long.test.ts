@@ -107,7 +107,7 @@ soakTest(
     await fixture.retire(0, 2);
     fixture.write('other.yaml', readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'));
     const plan = await fixture.keyferry('retire', '--step', '3', '--skip-wait', '--yes', '-m', 'other.yaml');
-    expect(plan.stdout).toContain('go on with: keyferry retire --step 3 -m other.yaml');
+    expect(plan.stdout).toContain('Next: keyferry retire --step 3 -m other.yaml');
     expect(plan.stdout).not.toContain('appeared after');
     await fixture.sign();
     await fixture.retire(0, 3, '--skip-wait');

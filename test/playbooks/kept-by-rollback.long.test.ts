@@ -242,5 +242,5 @@ soakTest('the screen, the page and the approvers have the sentences of the JSON'
     await screenOf(fixture, 'plan', 'own.yaml', '--format', 'html'),
     readFileSync(join(fixture.dir, 'texts', text), 'utf8').replace(/\s+/g, ' '),
   ];
-  for (const view of views) for (const part of parts) expect(view).toMatch(new RegExp(`Cannot be undone:.*${part}`));
+  for (const view of views) for (const part of parts) expect(view).toMatch(new RegExp(`Cannot be undone.*${part}`));
 });
