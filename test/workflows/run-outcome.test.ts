@@ -34,7 +34,7 @@ async function ended({
   const run = {
     id: journal.run,
     journal,
-    plan: { prepare: [], each: [], finally: [] },
+    plan: { prepare: [], each: [], finally: [], summary: { block: 0 } },
     playbook: { finally: [] },
     leftovers: { list: () => [] },
     ownObjects: { isSomethingLeft },
