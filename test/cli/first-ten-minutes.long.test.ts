@@ -227,8 +227,9 @@ soakTest('validate and plan advise the comparison that a key service can make', 
 });
 
 soakTest('the page of a migration begins with what is blocked', async () => {
-  const { piped, read } = await aFolder();
-  await piped('simulator fill classic --count 1 --type ec-p256 --nonextractable-share 1');
+  const { piped, read } = await aFolder('pkcs11', 'cloudhsm');
+  // A new cluster cannot store the certificate of this pair.
+  await piped('simulator fill source --count 1 --type ec-p256 --nonextractable-share 0');
   await piped('migrate --html plan.html', 3);
   expect(read('plan.html').match(/(?<=<h2>)[^<]+/)?.[0]).toBe('What is blocked');
 });

@@ -11,15 +11,20 @@ soakTest('migrate names the keys for which a corrected label or input comes too 
   await fixture.fill('moved-', 1);
   await fixture.fill('fixed-', 1, { isExportable: false });
   fixture.write('keys.csv', 'label,new-label\nmoved-0001,odrers\nfixed-0001,archive\n');
-  fixture.describe('keys: keys.csv\ninputs: { extractable: true }');
+  const describe = (value: boolean): void =>
+    fixture.describe(
+      `keys: keys.csv\ninputs: { extractable: ${value} }\ndecisions: [{ keys: [fixed-0001], extractable: ${value} }]`,
+    );
+  describe(true);
   await fixture.migrate(4);
   expect(await screenOf(fixture, 'migrate', '--yes')).not.toContain('arrived on');
 
   fixture.write('keys.csv', 'label,new-label\nmoved-0001,orders\nfixed-0001,archive\n');
-  fixture.describe('keys: keys.csv\ninputs: { extractable: false }');
+  describe(false);
   const screen = await screenOf(fixture, 'migrate', '--yes');
   expect(screen).toContain('1 key (odrers) arrived on target with another label than the list has now.');
-  expect(screen).toMatch(/2 keys \([^)]*\) arrived on target with extractable: true, but that input is false now\./);
+  expect(screen).toContain('1 key (odrers) arrived on target with extractable: true, but that input is false now.');
+  expect(screen).toContain('1 key (archive) arrived on target with extractable: true, but that decision is false now.');
 });
 
 soakTest('a new label that comes too late does not keep the old key from its destruction', async () => {

@@ -212,7 +212,7 @@ soakTest(
     const fixture = await withListedFiles();
     expect(waits(await fixture.migrate(4, '--allow-plaintext'))).toEqual(['cut-over']);
     await fixture.fill('late-', 1, { isExportable: false });
-    expect((await fixture.keyferry('migrate', '--dry-run')).stdout).not.toContain('re-encrypted (');
+    expect((await fixture.keyferry('migrate', '--dry-run')).stdout).not.toMatch(/^ +re-encrypt +\d/m);
     const result = await fixture.migrate(4, '--cut-over');
     // The statement is older than the late key.
     expect([work(result), waits(result)]).toEqual([{ replace: 1, 'cut-over': 2 }, ['data']]);
