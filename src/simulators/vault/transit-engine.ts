@@ -86,7 +86,9 @@ function configured(key: EngineKey, body: Body): EngineKey {
     refuse(400, 'min encryption version must be greater than or equal to min decryption version');
   const { rotationPeriod = 0 } = body.auto_rotate_period === undefined ? key : rotationIn(body);
   const isDeletable = (body.deletion_allowed ?? key.isDeletable) === true;
-  return { ...key, isDeletable, minDecryption, minEncryption, rotationPeriod };
+  // Vault accepts false for an exportable key, and ignores it.
+  const exportable = key.exportable || body.exportable === true;
+  return { ...key, exportable, isDeletable, minDecryption, minEncryption, rotationPeriod };
 }
 
 const bytesOf = (text: unknown): Buffer => Buffer.from(String(text ?? ''), 'base64');
