@@ -108,7 +108,9 @@ test('a run that is killed among its canaries can be resumed or cancelled, and l
 
 soakTest('a triple-DES key arrives on a cluster in FIPS mode with a note, and only once', async () => {
   const fixture = await fixtureWith(['des3'], 'fips: true');
-  expect(JSON.stringify(await fixture.json('plan', 'hsm-to-hsm.yaml'))).toContain('cannot encrypt on target');
+  expect((await fixture.json('plan', 'hsm-to-hsm.yaml')).cannotBeUndone).toContainEqual(
+    expect.stringMatching(/will not be able to encrypt: des3\. On target, triple DES only decrypts/),
+  );
   await fixture.run('hsm-to-hsm.yaml', '-i', 'extractable=true');
   await fixture.json('verify');
   expect((await fixture.json('plan', 'hsm-to-hsm.yaml')).summary).toMatchObject({ move: 0, block: 0, duplicate: 1 });

@@ -76,7 +76,7 @@ async function fillLuna(fixture: MigrationFixture): Promise<readonly string[]> {
 function follow(fixture: MigrationFixture, screen: string): readonly string[] {
   const block = lastBlockOn(screen);
   if (block !== undefined) {
-    const lines = block.lines.map((line) => withStatement(line).replace(/# (?=(?:inputs: \{ )?allow_lost)/, ''));
+    const lines = block.lines.map((line) => withStatement(line).replace(/# (?=allow-lost)/, ''));
     fixture.write(
       'migration.yaml',
       pasted(readFileSync(join(fixture.dir, 'migration.yaml'), 'utf8'), { ...block, lines }),
