@@ -160,7 +160,7 @@ soakTest(
     expect(readdirSync(join(fixture.dir, 'evidence'))).toContain('SHA256SUMS.sig');
     const page = readFileSync(join(fixture.dir, 'evidence/report.html'), 'utf8');
     expect(page).toMatch(/Disabled<\/b> <strong>0<.*Stated to be unused<\/b> <strong>3</s);
-    expect(page).toContain('no application has used them since Monday, says Operations');
+    expect(page).toMatch(/statement that keys are unused(?:(?!<\/table>).)*>confirmed</s);
     expect(screens.filter((each) => CALLED_OFF.test(each))).toEqual([]);
   },
 );

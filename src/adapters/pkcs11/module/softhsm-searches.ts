@@ -20,7 +20,7 @@ const tokenFlagIn = (template: readonly Attribute[]): boolean | undefined =>
  */
 export function withSafeSearches(module: Cryptoki): Cryptoki {
   const turns = new Turns<'search' | 'write'>();
-  // A pair takes long to generate. One of session objects has no files, and disturbs only a search that could find it.
+  // Generating a pair takes long. A session pair has no files, so it holds up only the searches that could find it.
   const sessionPairTurns = new Turns<'search' | 'write'>();
   const sessionObjects = new Set<Handle>();
   const remember = (handle: Handle, template: readonly Attribute[]): Handle => {
